@@ -18,12 +18,23 @@ export type StorageType = 'memory' | 'rocksdb' | 'segment'
 /** 'shared': many topics in one log, a stripe. 'independent': a log of its own for one topic. */
 export type StorageModel = 'shared' | 'independent'
 
+/** One of the logs of a topic that has a fixed number of them. */
+export interface PartitionName {
+  readonly topic: string
+  /** 32 hexadecimal digits, never used again: a topic that is removed and made anew has other logs. */
+  readonly topicId: string
+  /** From 0. */
+  readonly index: number
+}
+
 export interface LogDescription {
   readonly id: LogId
   readonly storage: StorageType
   readonly model: StorageModel
   /** Of an independent log. */
   readonly topic?: string
+  /** Of an independent log that is one of several of its topic. */
+  readonly partition?: PartitionName
   /** Of a stripe that came later, for topics that are to have so many replicas. */
   readonly replicas?: number
 }
@@ -33,6 +44,8 @@ export type AppendOutcome =
   | { readonly kind: 'appended'; readonly basePosition: Position }
   /** Certainly not stored. 'too-large' and 'limit': nor would it be if it were tried again. */
   | { readonly kind: 'rejected'; readonly reason: 'busy' | 'stopping' | 'too-large' | 'limit' | 'removed' }
+  /** Certainly not stored; only of a packed record with a producer. 'sequence': a record before it is missing, or it is older than those that are remembered. 'producer-epoch': a later epoch has written. */
+  | { readonly kind: 'rejected'; readonly reason: 'sequence' | 'producer-epoch' }
   /** Never said by a log: the payload does not fit the schema of its topic, so that the message is not published. */
   | { readonly kind: 'rejected'; readonly reason: 'invalid'; readonly problem: string }
   /** May or may not become committed. */
@@ -53,6 +66,8 @@ export interface ReadRequest {
   readonly bytesMax: number
   /** Records that are wanted now: few more are read. As many as there are room for by default. */
   readonly recordsMax?: number
+  /** Packed records are returned as they are, the first one whole although `from` lies inside it. Without this, readers get the messages in them. */
+  readonly asStored?: boolean
   /** Who reads, as those who look after the logs know it: they are told when it is held up by damage. */
   readonly reader?: string | undefined
 }

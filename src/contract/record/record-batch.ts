@@ -5,24 +5,28 @@
 //   header  := magic u32 | length u32 | crc32c u32 | base position u64 | append time u64 | term u64          set by the leader: the last three
 //              version u8 | flags u8 | topic count u16 | record count u32 | records length u32               48 bytes
 //   record  := length u32 | topic u16 | attributes u16 | position delta u32 | publisher u64                  20 bytes
-//              [expiry u64] [sequence u32] [epoch u64] [headers length u32, headers] [key length u16, key] payload
+//              (packed | [expiry u64] [sequence u32] [epoch u64] [headers length u32, headers] [key length u16, key]) payload
+//   packed  := count u32 | newest time u64 | producer u64 | first sequence u32 | producer epoch u16 | zero u16
 //   topics  := (length u16, UTF-8)*
 //
 //   flags   := bit 0: a record enters the retained view | bit 1: a record has a sequence | bit 2: a record has a key | bit 3: passed on by another node | bits 4-5: highest QoS
 //
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
-// from the start of its own structure. `topic` is an index into the batch's own topics.
+// from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
+// A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
 import { assert } from '#base/assert'
 import { readUint64, writeUint64 } from '#base/bytes'
 import { crc32c } from '#base/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { PACKED_FIELDS_BYTES, type PackedFields, readPackedFields, writePackedFields } from './packed-record.ts'
 import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
 
 export { ATTRIBUTE }
 
 export const BATCH_MAGIC = 0x524d5142 // 'RMQB'
 export const BATCH_VERSION = 1
+const PACKED_BATCH_VERSION = 2
 export const BATCH_HEADER_BYTES = 48
 export const RECORD_HEADER_BYTES = 20
 /** Left free behind each batch that is built: for what the entry of a log says beside the batch. */
@@ -103,6 +107,11 @@ export class RecordBatch {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.keys) !== 0
   }
 
+  /** Whether a record of it is packed. */
+  get hasPacked(): boolean {
+    return this.bytes[AT.version] === PACKED_BATCH_VERSION
+  }
+
   /** Highest QoS among its records, and at least 1 when it is to be kept in any case. */
   get qosMax(): number {
     return ((this.bytes[AT.flags] as number) >>> BATCH_FLAG.qosShift) & ATTRIBUTE.qosMask
@@ -155,11 +164,9 @@ function checkHeader(bytes: Buffer): void {
   if (bytes.length < BATCH_HEADER_BYTES) throw damaged(`${bytes.length} bytes are too few for a batch header`)
   if (bytes.readUInt32BE(AT.magic) !== BATCH_MAGIC) throw damaged('no record batch begins here')
   if (bytes.readUInt32BE(AT.length) !== bytes.length) throw damaged('the length in the header is not the length of the batch')
-  if (bytes[AT.version] !== BATCH_VERSION)
-    throw new PlatformError(
-      ERROR_CODES.dataVersion,
-      `record batch format ${bytes[AT.version]} is not ${BATCH_VERSION}, the one this version reads`,
-    )
+  const version = bytes[AT.version]
+  if (version !== BATCH_VERSION && version !== PACKED_BATCH_VERSION)
+    throw new PlatformError(ERROR_CODES.dataVersion, `record batch format ${version} is none of those that this version reads`)
 }
 
 function parseTopics(bytes: Buffer): string[] {
@@ -175,6 +182,10 @@ function parseTopics(bytes: Buffer): string[] {
   if (at !== bytes.length) throw damaged('bytes follow the topics')
   return topics
 }
+
+/** Positions that the record takes which begins at `at`. */
+export const positionsAt = (bytes: Buffer, at: number): number =>
+  (bytes[at + 6] as number) & (ATTRIBUTE.packed >>> 8) ? bytes.readUInt32BE(at + RECORD_HEADER_BYTES) : 1
 
 const damaged = (what: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `record batch: ${what}`)
 
@@ -192,6 +203,8 @@ export class RecordCursor {
   topic = 0
   attributes = 0
   position = 0
+  /** Positions that it takes: more than one only when it is packed. */
+  count = 1
   publisher = 0
   expiryMs = 0
   sequence = -1
@@ -219,6 +232,11 @@ export class RecordCursor {
     return (this.attributes & ATTRIBUTE.retain) !== 0
   }
 
+  /** Undefined unless the record is packed. */
+  get packed(): PackedFields | undefined {
+    return this.attributes & ATTRIBUTE.packed ? readPackedFields(this.#bytes, this.start + RECORD_HEADER_BYTES) : undefined
+  }
+
   /** Moves to the next record; false at the end. Throws dataDamaged on a length that cannot be. */
   next(): boolean {
     const at = this.#next
@@ -234,6 +252,7 @@ export class RecordCursor {
     this.position = this.#base + bytes.readUInt32BE(at + 8)
     this.publisher = bytes.readUInt32BE(at + 12) * 0x1_0000_0000 + bytes.readUInt32BE(at + 16)
     let body = at + RECORD_HEADER_BYTES
+    this.count = 1
     this.expiryMs = 0
     this.sequence = -1
     this.epoch = 0
@@ -247,6 +266,10 @@ export class RecordCursor {
   #readOptional(from: number, attributes: number): number {
     const bytes = this.#bytes
     let at = from
+    if (attributes & ATTRIBUTE.packed) {
+      this.count = bytes.readUInt32BE(at)
+      at += PACKED_FIELDS_BYTES
+    }
     if (attributes & ATTRIBUTE.expiry) {
       this.expiryMs = readUint64(bytes, at)
       at += 8
@@ -353,6 +376,23 @@ export class RecordBatchBuilder {
     return this.#recordCount++
   }
 
+  /** Appends a packed record, which is delivered at QoS 1. `delta` as in `append`. */
+  appendPacked(topic: number, fields: PackedFields, payload: Buffer, delta = this.#recordCount): void {
+    const length = RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES + payload.length
+    const bytes = this.#room(length)
+    const at = this.#at
+    bytes.writeUInt32BE(length, at)
+    bytes.writeUInt16BE(topic, at + 4)
+    bytes.writeUInt16BE(ATTRIBUTE.packed | 1, at + 6)
+    bytes.writeUInt32BE(delta, at + 8)
+    writeUint64(bytes, PUBLISHER_NONE, at + 12)
+    writePackedFields(bytes, at + RECORD_HEADER_BYTES, fields)
+    payload.copy(bytes, at + RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES)
+    this.#at += length
+    this.#note(ATTRIBUTE.packed | 1)
+    this.#recordCount += fields.count
+  }
+
   #note(attributes: number): void {
     this.#attributes |= attributes
     const qos = attributes & ATTRIBUTE.qosMask
@@ -378,7 +418,7 @@ export class RecordBatchBuilder {
     bytes.writeUInt32BE(cursor.position - basePosition, this.#at + 8)
     this.#at += length
     this.#note(cursor.attributes)
-    this.#recordCount++
+    this.#recordCount += cursor.count
   }
 
   /** Copies the records `source[start, end)`, which are known to be good. All get the topic, and their distances to the base position grow by `shift`. */
@@ -386,12 +426,13 @@ export class RecordBatchBuilder {
     const bytes = this.#room(end - start)
     const last = this.#at + end - start
     source.copy(bytes, this.#at, start, end)
-    for (let at = this.#at; at < last; this.#recordCount++) {
+    for (let at = this.#at; at < last; ) {
       bytes.writeUInt16BE(topic, at + 4)
       bytes.writeUInt32BE(bytes.readUInt32BE(at + 8) + shift, at + 8)
       this.#note(bytes.readUInt16BE(at + 6))
       const length = bytes.readUInt32BE(at)
       assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'records that are copied lie one after the other')
+      this.#recordCount += positionsAt(bytes, at)
       at += length
     }
     this.#at = last
@@ -415,7 +456,7 @@ export class RecordBatchBuilder {
     bytes.writeUInt32BE(BATCH_MAGIC, AT.magic)
     bytes.writeUInt32BE(this.#at, AT.length)
     bytes.fill(0, AT.basePosition, AT.checked)
-    bytes[AT.version] = BATCH_VERSION
+    bytes[AT.version] = this.#attributes & ATTRIBUTE.packed ? PACKED_BATCH_VERSION : BATCH_VERSION
     bytes[AT.flags] =
       (this.#attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
       (this.#attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |

@@ -15,6 +15,8 @@ export const ATTRIBUTE = {
   key: 0x0040,
   /** Says on which connection of its session it was published, for its sequence: a copy that is late must not be taken for a new message. In clusters only. */
   epoch: 0x0080,
+  /** Holds many messages (`packed-record`). Has none of the other optional fields. */
+  packed: 0x0100,
 } as const
 
 /** Bytes of the fields that `optional` names. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Steps over the records of a batch by spans: neighbouring records of one topic. Looks at nothing but length and topic of a record.
+// Steps over the records of a batch by spans: neighbouring records of one topic. Looks at nothing but length, topic and count of a record.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { BATCH_HEADER_BYTES, RECORD_HEADER_BYTES, type RecordBatch } from './record-batch.ts'
+import { BATCH_HEADER_BYTES, positionsAt, RECORD_HEADER_BYTES, type RecordBatch } from './record-batch.ts'
 
 /** Where the topic is in a record. */
 const TOPIC_AT = 4
@@ -17,6 +17,7 @@ export class SpanCursor {
   end = 0
   /** Index into the batch's topics. */
   topic = 0
+  /** Positions that the records take. */
   recordCount = 0
 
   reset(batch: RecordBatch): void {
@@ -38,8 +39,8 @@ export class SpanCursor {
       const length = bytes.readUInt32BE(at)
       if (length < RECORD_HEADER_BYTES || at + length > recordsEnd)
         throw new PlatformError(ERROR_CODES.dataDamaged, 'record batch: a record runs past the end of its batch')
+      count += positionsAt(bytes, at)
       at += length
-      count++
     } while (at < recordsEnd && bytes.readUInt16BE(at + TOPIC_AT) === topic)
     this.end = at
     this.topic = topic
