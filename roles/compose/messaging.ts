@@ -12,7 +12,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
-import { Broker, type ClusterSide, decodeMessageProperties, encodeMessageProperties } from '#protocol'
+import { Broker, type ClusterSide, composeKafka, decodeMessageProperties, encodeMessageProperties } from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AdminView, NodeView } from '../admin.ts'
 import { raftGroupReport } from '../group-ids.ts'
@@ -62,12 +62,21 @@ export function composeMessaging(
     storeWhole: (filters) => broker.storeWhole(filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })
+  const kafka = composeKafka(config, {
+    ports: { ...ports, logger: ports.logger.scope('kafka') },
+    shared: broker.shared,
+    partitions: undefined as never,
+    kv: meta.kv,
+    tables: meta.tables,
+    nodes,
+    standing: cluster?.side.standing,
+  })
   const keepers = (): readonly number[] => (cluster?.side.others() ?? []).filter((node) => !isBrokerNode(node))
   const stored = topicsAnywhere(nodes, engine.topics, keepers)
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
-  const routes = [...broker.routes(nodes, stored), ...engineRoutes(nodes, stored, engine), ...connecting]
+  const routes = [...broker.routes(nodes, stored), ...engineRoutes(nodes, stored, engine), ...connecting, ...kafka.routes]
   return {
-    components: [topics, connectors.definitions, engine, broker, claims, connectors],
+    components: [topics, connectors.definitions, engine, broker, claims, ...kafka.components, connectors],
     routes,
     connections: () => broker.connections,
     ingest: connectors.ingest,

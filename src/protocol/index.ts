@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+export { composeKafka } from './kafka/compose.ts'
 export { Broker } from './mqtt/broker.ts'
 export { decodeMessageProperties, encodeMessageProperties } from './mqtt/codec/message-properties.ts'
 export type { ClusterSide } from './mqtt/presence/membership.ts'

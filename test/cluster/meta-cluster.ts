@@ -21,6 +21,8 @@ export interface MetaClusterOptions {
   readonly reach?: (node: number, port: number) => Promise<string>
   /** Of every node: 'engine.wal_bytes=16MiB'. */
   readonly settings?: readonly string[]
+  /** Of one node, after those. */
+  readonly settingsOf?: (node: number) => readonly string[]
   /** Text of the configuration file of every node. */
   readonly config?: string
   /** The first node has never heard of a cluster, until it is started again. */
@@ -48,6 +50,7 @@ export class MetaCluster {
   readonly #processes = new Map<number, ServerProcess>()
   readonly #operator: OperatorClient
   readonly #settings: readonly string[]
+  readonly #settingsOf: MetaClusterOptions['settingsOf']
   readonly #config: string | undefined
   readonly #reach: MetaClusterOptions['reach']
   readonly #founders: readonly number[]
@@ -73,10 +76,11 @@ export class MetaCluster {
     context: TestLife,
     ports: Map<number, number>,
     reached: Map<number, string>,
-    { settings = [], config, reach }: MetaClusterOptions,
+    { settings = [], settingsOf, config, reach }: MetaClusterOptions,
   ) {
     this.#context = context
     this.#settings = settings
+    this.#settingsOf = settingsOf
     this.#config = config
     this.#reach = reach
     this.#founders = [...reached.keys()]
@@ -157,6 +161,7 @@ export class MetaCluster {
         `grpc_port=${this.#ports.get(node)}`,
         `cluster.secret=${SECRET}`,
         ...this.#settings,
+        ...(this.#settingsOf?.(node) ?? []),
         ...settings,
       ],
       ...(this.#config !== undefined && { config: this.#config }),

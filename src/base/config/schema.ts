@@ -5,6 +5,7 @@ import { ADMIN } from './admin-schema.ts'
 import { AUTHENTICATION } from './authentication-schema.ts'
 import { CLUSTER, CLUSTER_NODE, META_TIMING } from './cluster-schema.ts'
 import { CONNECTORS } from './connector-schema.ts'
+import { KAFKA } from './kafka-schema.ts'
 import {
   boolean,
   choice,
@@ -418,6 +419,7 @@ export const SCHEMA = section('', {
     },
     { reload: true },
   ),
+  kafka: KAFKA,
   connector: CONNECTORS,
   security: SECURITY,
   authentication: AUTHENTICATION,

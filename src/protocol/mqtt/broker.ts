@@ -20,6 +20,7 @@ import {
   ManagedSecurity,
   type Operation,
   type SecuritySettings,
+  type SharedParts,
   securitySettings,
 } from '#broker'
 import type { ClaimSink } from '#contract/client/claims'
@@ -117,6 +118,11 @@ export class Broker implements Component {
       clock,
     )
     store.attach(new Delivery(table, fanOut, clock))
+  }
+
+  /** What other protocols use too. It is started and stopped with this broker. */
+  get shared(): SharedParts {
+    return this.#context
   }
 
   /** Where clients can connect. */

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// The keys of the listener for Kafka clients, and of its topics and consumer groups.
+import { isValidFilter } from '../topic-filter.ts'
+import { boolean, duration, integer, section, size, tables, text } from './key.ts'
+import { HOST } from './text/place.ts'
+
+export const KAFKA_TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
+
+/** Section [kafka]. */
+export const KAFKA = section('Kafka clients, on the same stored messages. Off until a port is set.', {
+  // Where clients connect.
+  port: integer({ default: 0, min: 0, max: 65535, text: 'Port for Kafka clients, usually 9092; 0 turns it off.' }),
+  bind: text({ default: '127.0.0.1', ...HOST, text: 'Address of the listeners for Kafka clients.' }),
+  requestBytesMax: size({ default: '100MiB', min: '64KiB', max: '1GiB', text: 'Largest request.' }),
+
+  // Topics.
+  autoCreateTopics: boolean({ default: true, reload: true, text: 'Whether a topic is created when a client asks for it and allows that.' }),
+  defaultPartitions: integer({ default: 1, min: 1, max: 1000, reload: true, text: 'Partitions of a topic whose creator names no number.' }),
+  batchBytesMax: size({
+    default: '1025KiB',
+    min: '1KiB',
+    max: '16MiB',
+    reload: true,
+    text: 'Largest batch of messages, as its producer has compressed it, in topics without max.message.bytes.',
+  }),
+
+  // Consumer groups.
+  initialRebalanceDelay: duration({
+    default: '3s',
+    min: '0s',
+    max: '1m',
+    reload: true,
+    text: 'How long a consumer group that was empty waits for further members before it assigns partitions.',
+  }),
+
+  topic: tables(
+    'Views: Kafka topics that show the stored MQTT messages of a filter. Nothing is copied.',
+    {
+      name: text({
+        example: 'telemetry',
+        pattern: KAFKA_TOPIC_NAME,
+        expected: '1 to 249 letters, digits, ".", "_" or "-"',
+        text: 'Name of the Kafka topic.',
+      }),
+      filter: text({
+        example: 'sensors/+/temp',
+        pattern: { test: isValidFilter },
+        expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
+        text: 'MQTT topics whose messages it shows. They are stored, whatever their QoS.',
+      }),
+    },
+    { reload: true },
+  ),
+})

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// A kind of request with its response, and the frames in which they travel.
+//
+//   request  := size i32 | key i16 | version i16 | correlation id i32 | client id (length i16, UTF-8) | tags? | body
+//   response := size i32 | correlation id i32 | tags? | body                       tags: in flexible versions
+import { type Field, type ReadShape, type Shape, struct, type WrittenShape } from './field.ts'
+import { WireReader } from './wire-reader.ts'
+import { WireWriter } from './wire-writer.ts'
+
+export interface ApiRange {
+  readonly name: string
+  readonly key: number
+  /** The lowest and the highest that are served. */
+  readonly versions: readonly [number, number]
+  /** The lowest that clients are told of, where they conclude something else from it than what they may send. */
+  readonly advertisedFrom?: number
+  /** Absent when no version is flexible. */
+  readonly flexibleFrom?: number
+}
+
+export interface Api<Request extends Shape = Shape, Response extends Shape = Shape> extends ApiRange {
+  readonly request: Field<ReadShape<Request>, WrittenShape<Request>>
+  readonly response: Field<ReadShape<Response>, WrittenShape<Response>>
+}
+
+export type RequestOf<A extends { readonly request: { readonly read: (reader: WireReader) => unknown } }> = ReturnType<A['request']['read']>
+export type ResponseOf<A extends { readonly response: { readonly write: (writer: WireWriter, value: never) => void } }> = Parameters<
+  A['response']['write']
+>[1]
+
+export const api = <Request extends Shape, Response extends Shape>(
+  range: ApiRange,
+  request: Request,
+  response: Response,
+): Api<Request, Response> => ({ ...range, request: struct(request), response: struct(response) })
+
+export interface RequestHeader {
+  readonly key: number
+  readonly version: number
+  readonly correlationId: number
+  /** Empty when the client gave none. */
+  readonly clientId: string
+}
+
+/** Its response is read before the client knows what the server speaks, so the header of that is never flexible. */
+export const API_VERSIONS_KEY = 18
+
+export const isFlexible = ({ flexibleFrom }: ApiRange, version: number): boolean => flexibleFrom !== undefined && version >= flexibleFrom
+
+/** `frame`: without its size. The reader stands behind the client id. Throws invalid. */
+export function readHeader(frame: Buffer): { readonly header: RequestHeader; readonly reader: WireReader } {
+  const reader = new WireReader(frame)
+  const header = { key: reader.int16(), version: reader.int16(), correlationId: reader.int32(), clientId: reader.string() ?? '' }
+  return { header, reader }
+}
+
+/** Throws invalid and tooLarge. */
+export function readRequest<Request extends Shape, Response extends Shape>(
+  kind: Api<Request, Response>,
+  version: number,
+  reader: WireReader,
+): ReadShape<Request> {
+  reader.version = version
+  reader.isFlexible = isFlexible(kind, version)
+  reader.skipTags()
+  return kind.request.read(reader)
+}
+
+/** The whole frame, in pieces. */
+export function writeResponse<Request extends Shape, Response extends Shape>(
+  kind: Api<Request, Response>,
+  { version, correlationId }: Pick<RequestHeader, 'version' | 'correlationId'>,
+  response: WrittenShape<Response>,
+): readonly Buffer[] {
+  const writer = new WireWriter()
+  writer.version = version
+  writer.isFlexible = isFlexible(kind, version)
+  writer.int32(0)
+  writer.int32(correlationId)
+  if (kind.key !== API_VERSIONS_KEY) writer.noTags()
+  kind.response.write(writer, response)
+  const pieces = writer.finish()
+  pieces[0]?.writeInt32BE(writer.size - 4, 0)
+  return pieces
+}

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+// The words in which Kafka's messages are described. One description reads and writes all versions of a message, and gives its type:
+//
+//   struct({ name: string, topicId: uuid.since(10, NO_UUID), partitions: list({ index: int32 }) })
+//
+// A field with a fallback has that value in the versions that lack it, and may be left out by whoever writes.
+import { malformed, type WireReader } from './wire-reader.ts'
+import type { WireWriter } from './wire-writer.ts'
+
+export const NO_UUID = '0'.repeat(32)
+
+/** `Read` is what is read, `Written` what may be written. */
+export class Field<Read, Written = Read> {
+  readonly read: (reader: WireReader) => Read
+  readonly write: (writer: WireWriter, value: Written) => void
+
+  constructor(read: (reader: WireReader) => Read, write: (writer: WireWriter, value: Written) => void) {
+    this.read = read
+    this.write = write
+  }
+
+  /** In all versions. */
+  or(fallback: Read & Written): Field<Read, Written | undefined> {
+    return this.between(0, Number.POSITIVE_INFINITY, fallback)
+  }
+
+  since(first: number, fallback: Read & Written): Field<Read, Written | undefined> {
+    return this.between(first, Number.POSITIVE_INFINITY, fallback)
+  }
+
+  until(last: number, fallback: Read & Written): Field<Read, Written | undefined> {
+    return this.between(0, last, fallback)
+  }
+
+  between(first: number, last: number, fallback: Read & Written): Field<Read, Written | undefined> {
+    return new Field<Read, Written | undefined>(
+      (reader) => (reader.version >= first && reader.version <= last ? this.read(reader) : fallback),
+      (writer, value) => {
+        if (writer.version >= first && writer.version <= last) this.write(writer, value === undefined ? fallback : value)
+      },
+    )
+  }
+}
+
+interface AnyField {
+  readonly read: (reader: WireReader) => unknown
+  readonly write: (writer: WireWriter, value: never) => void
+}
+
+/** Fields in the order in which they are on the wire. */
+export type Shape = Readonly<Record<string, AnyField>>
+type WrittenBy<F extends AnyField> = Parameters<F['write']>[1]
+
+export type ReadShape<S extends Shape> = { readonly [Name in keyof S]: ReturnType<S[Name]['read']> }
+export type WrittenShape<S extends Shape> = {
+  readonly [Name in keyof S as undefined extends WrittenBy<S[Name]> ? never : Name]: WrittenBy<S[Name]>
+} & { readonly [Name in keyof S as undefined extends WrittenBy<S[Name]> ? Name : never]?: WrittenBy<S[Name]> }
+
+export const int8 = new Field<number>(
+  (reader) => reader.int8(),
+  (writer, value) => writer.int8(value),
+)
+
+export const int16 = new Field<number>(
+  (reader) => reader.int16(),
+  (writer, value) => writer.int16(value),
+)
+
+export const int32 = new Field<number>(
+  (reader) => reader.int32(),
+  (writer, value) => writer.int32(value),
+)
+
+export const int64 = new Field<number>(
+  (reader) => reader.int64(),
+  (writer, value) => writer.int64(value),
+)
+
+export const bool = new Field<boolean>(
+  (reader) => reader.int8() !== 0,
+  (writer, value) => writer.int8(Number(value)),
+)
+
+/** As 32 hexadecimal digits. */
+export const uuid = new Field<string>(
+  (reader) => reader.uuid(),
+  (writer, value) => writer.uuid(value),
+)
+
+export const nullableString = new Field<string | null>(
+  (reader) => reader.string(),
+  (writer, value) => writer.string(value),
+)
+
+export const string = required(nullableString)
+
+/** What is read is a view of the request. What is written may be in pieces, and must not change afterwards. */
+export const nullableBytes = new Field<Buffer | null, Buffer | readonly Buffer[] | null>(
+  (reader) => reader.bytes(),
+  (writer, value) => {
+    const pieces = value === null ? [] : Buffer.isBuffer(value) ? [value] : value
+    writer.length(value === null ? -1 : pieces.reduce((sum, { length }) => sum + length, 0))
+    for (const piece of pieces) writer.raw(piece)
+  },
+)
+
+export const bytes = required(nullableBytes)
+
+export function nullableArray<Read, Written>(element: Field<Read, Written>): Field<readonly Read[] | null, readonly Written[] | null> {
+  return new Field<readonly Read[] | null, readonly Written[] | null>(
+    (reader) => {
+      const count = reader.count()
+      if (count < 0) return null
+      const elements = new Array<Read>(count)
+      for (let at = 0; at < count; at++) elements[at] = element.read(reader)
+      return elements
+    },
+    (writer, elements) => {
+      writer.length(elements === null ? -1 : elements.length)
+      for (const value of elements ?? []) element.write(writer, value)
+    },
+  )
+}
+
+/** Clients send null where the protocol has none, and mean no elements. */
+export function array<Read, Written>(element: Field<Read, Written>): Field<readonly Read[], readonly Written[]> {
+  const { read, write } = nullableArray(element)
+  return new Field<readonly Read[], readonly Written[]>((reader) => read(reader) ?? [], write)
+}
+
+export function struct<S extends Shape>(shape: S): Field<ReadShape<S>, WrittenShape<S>> {
+  const fields = Object.entries(shape)
+  return new Field<ReadShape<S>, WrittenShape<S>>(
+    (reader) => {
+      const value: Record<string, unknown> = {}
+      for (const [name, field] of fields) value[name] = field.read(reader)
+      reader.skipTags()
+      return value as ReadShape<S>
+    },
+    (writer, value) => {
+      for (const [name, field] of fields) field.write(writer, (value as Readonly<Record<string, never>>)[name] as never)
+      writer.noTags()
+    },
+  )
+}
+
+/** A byte before the structure says whether there is one. */
+export function nullableStruct<S extends Shape>(shape: S): Field<ReadShape<S> | null, WrittenShape<S> | null> {
+  const present = struct(shape)
+  return new Field<ReadShape<S> | null, WrittenShape<S> | null>(
+    (reader) => (reader.int8() < 0 ? null : present.read(reader)),
+    (writer, value) => {
+      writer.int8(value === null ? -1 : 1)
+      if (value !== null) present.write(writer, value)
+    },
+  )
+}
+
+/** An array of structures. */
+export const list = <S extends Shape>(shape: S): Field<readonly ReadShape<S>[], readonly WrittenShape<S>[]> => array(struct(shape))
+
+export const nullableList = <S extends Shape>(shape: S): Field<readonly ReadShape<S>[] | null, readonly WrittenShape<S>[] | null> =>
+  nullableArray(struct(shape))
+
+function required<Read, Written>({ read, write }: Field<Read | null, Written | null>): Field<Read, Written> {
+  return new Field<Read, Written>((reader) => {
+    const value = read(reader)
+    if (value === null) throw malformed('a value is null that has to be there')
+    return value
+  }, write)
+}

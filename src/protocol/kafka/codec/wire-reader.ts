@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the values of one Kafka request. No length is believed before the bytes for it are seen to be there.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+
+/** Elements of all arrays of one request together. Each becomes an object many times its size on the wire, and the answer has one for each. */
+export const ELEMENTS_MAX = 100_000
+
+/** Every method throws invalid for bytes that can't be what is asked for, and tooLarge. */
+export class WireReader {
+  readonly #bytes: Buffer
+  #at: number
+  #elementsLeft = ELEMENTS_MAX
+  version = 0
+  /** Lengths are variable integers, and structures end with tagged fields. */
+  isFlexible = false
+
+  constructor(bytes: Buffer, at = 0) {
+    this.#bytes = bytes
+    this.#at = at
+  }
+
+  int8(): number {
+    return this.#bytes.readInt8(this.#take(1))
+  }
+
+  int16(): number {
+    return this.#bytes.readInt16BE(this.#take(2))
+  }
+
+  int32(): number {
+    return this.#bytes.readInt32BE(this.#take(4))
+  }
+
+  /** Exact up to 2^53. Clients send larger ones only to say "no limit". */
+  int64(): number {
+    const at = this.#take(8)
+    return this.#bytes.readInt32BE(at) * 0x1_0000_0000 + this.#bytes.readUInt32BE(at + 4)
+  }
+
+  /** As 32 hexadecimal digits. */
+  uuid(): string {
+    const at = this.#take(16)
+    return this.#bytes.toString('hex', at, at + 16)
+  }
+
+  string(): string | null {
+    const length = this.isFlexible ? this.#varint() - 1 : this.int16()
+    if (length < 0) return null
+    if (length > 0x7fff) throw malformed('a text is longer than 32,767 bytes')
+    const at = this.#take(length)
+    return this.#bytes.toString('utf8', at, at + length)
+  }
+
+  /** A view of the request: whoever keeps it for long copies it. */
+  bytes(): Buffer | null {
+    const length = this.#length()
+    if (length < 0) return null
+    const at = this.#take(length)
+    return this.#bytes.subarray(at, at + length)
+  }
+
+  /** Of the array that follows; negative for null. */
+  count(): number {
+    const count = this.#length()
+    if (count > this.#bytes.length - this.#at) throw malformed('an array has more elements than the request has bytes')
+    if (count > 0) this.#spend(count)
+    return count
+  }
+
+  /** Passes over the tagged fields at the end of a structure. None of those that clients send changes an answer. */
+  skipTags(): void {
+    if (!this.isFlexible) return
+    const count = this.#varint()
+    this.#spend(count)
+    for (let left = count; left > 0; left--) {
+      this.#varint()
+      this.#take(this.#varint())
+    }
+  }
+
+  #spend(elements: number): void {
+    this.#elementsLeft -= elements
+    if (this.#elementsLeft < 0) throw new PlatformError(ERROR_CODES.tooLarge, `a request names more than ${ELEMENTS_MAX} things`)
+  }
+
+  #length(): number {
+    return this.isFlexible ? this.#varint() - 1 : this.int32()
+  }
+
+  #varint(): number {
+    let value = 0
+    for (let factor = 1; factor <= 2 ** 28; factor *= 128) {
+      const byte = this.#bytes[this.#take(1)] as number
+      value += (byte & 0x7f) * factor
+      if (byte < 0x80) return value
+    }
+    throw malformed('a length has more than five bytes')
+  }
+
+  #take(length: number): number {
+    const at = this.#at
+    if (length > this.#bytes.length - at) throw malformed('it ends in the middle of a value')
+    this.#at = at + length
+    return at
+  }
+}
+
+export const malformed = (why: string): PlatformError => new PlatformError(ERROR_CODES.invalid, `a request is malformed: ${why}`)

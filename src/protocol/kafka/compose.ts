@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts the parts of the Kafka protocol together. Names every part and decides nothing.
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import type { ApiRoute } from '#contract/http/route'
+import { loneBroker } from './cluster/brokers.ts'
+import { KafkaListener } from './connection/kafka-listener.ts'
+import type { KafkaContext } from './context.ts'
+import type { Service } from './service.ts'
+
+export interface KafkaParts {
+  /** In the order of their start, which is after that of the logs and of what the protocols share. */
+  readonly components: readonly Component[]
+  readonly routes: readonly ApiRoute[]
+}
+
+export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>): KafkaParts {
+  let inForce = config
+  const context: KafkaContext = { ...given, config: () => inForce }
+  const settings: Component = {
+    name: 'kafka settings',
+    start: async () => {},
+    stop: async () => {},
+    reload: (next) => {
+      inForce = next
+    },
+  }
+  const { nodeId, clusterName, kafka } = config
+  const brokers = loneBroker(nodeId, clusterName, kafka.port)
+  void brokers
+
+  const services: Service[] = []
+
+  return { components: [settings, new KafkaListener(context, services)], routes: [] }
+}

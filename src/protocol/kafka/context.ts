@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+// What all parts of the Kafka protocol on a node are given.
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import type { SharedParts } from '#broker'
+import type { ClusterStanding } from '#contract/client/cluster-standing'
+import type { ClusterTables } from '#contract/client/cluster-table'
+import type { EveryNode } from '#contract/client/every-node'
+import type { KvClient } from '#contract/client/kv-client'
+import type { PartitionClient } from '#contract/client/partition-client'
+
+export interface KafkaContext {
+  /** Its logger has the scope of Kafka. */
+  readonly ports: Ports
+  /** In force now. */
+  readonly config: () => Config
+  /** With the other protocols: logs, security, limits, alarms. */
+  readonly shared: SharedParts
+  readonly partitions: PartitionClient
+  readonly kv: KvClient
+  readonly tables: ClusterTables
+  readonly nodes: EveryNode
+  /** Undefined on a node without others. */
+  readonly standing: ClusterStanding | undefined
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// A Kafka client that sends the requests a test names, in the versions it names, and does nothing by itself.
+import { once } from 'node:events'
+import { connect, type Socket } from 'node:net'
+import { API_VERSIONS_KEY, type Api, isFlexible } from '../../../src/protocol/kafka/codec/api.ts'
+import type { ReadShape, Shape, WrittenShape } from '../../../src/protocol/kafka/codec/field.ts'
+import { WireReader } from '../../../src/protocol/kafka/codec/wire-reader.ts'
+import { WireWriter } from '../../../src/protocol/kafka/codec/wire-writer.ts'
+import { Frames } from '../../../src/protocol/kafka/connection/frames.ts'
+import type { TestLife } from '../server-process.ts'
+
+export class WireClient {
+  readonly socket: Socket
+  readonly closed: Promise<void>
+  readonly #waiting = new Map<number, { resolve(frame: Buffer): void; reject(error: Error): void }>()
+  #correlationId = 0
+
+  constructor(socket: Socket) {
+    this.socket = socket
+    const frames = new Frames()
+    socket.on('data', (chunk: Buffer) => {
+      frames.add(chunk)
+      while (frames.nextKey !== undefined) {
+        const frame = frames.take()
+        this.#waiting.get(frame.readInt32BE(0))?.resolve(frame)
+        this.#waiting.delete(frame.readInt32BE(0))
+      }
+    })
+    socket.on('error', () => {})
+    this.closed = new Promise((resolve) => socket.on('close', () => resolve()))
+    void this.closed.then(() => {
+      for (const { reject } of this.#waiting.values()) reject(new Error('the connection was closed'))
+    })
+  }
+
+  static async connect(context: TestLife, port: number): Promise<WireClient> {
+    const socket = connect({ port, host: '127.0.0.1', noDelay: true })
+    await once(socket, 'connect')
+    context.after(() => void socket.destroy())
+    return new WireClient(socket)
+  }
+
+  /** In the highest version by default. Rejects when the connection ends before the response has come. */
+  async call<Request extends Shape, Response extends Shape>(
+    api: Api<Request, Response>,
+    request: NoInfer<WrittenShape<Request>>,
+    version = api.versions[1],
+  ): Promise<ReadShape<Response>> {
+    if (this.socket.destroyed) throw new Error('the connection was closed')
+    const correlationId = this.send(api, request, version)
+    const frame = await new Promise<Buffer>((resolve, reject) => this.#waiting.set(correlationId, { resolve, reject }))
+    const reader = new WireReader(frame, 4)
+    reader.version = version
+    reader.isFlexible = isFlexible(api, version)
+    if (api.key !== API_VERSIONS_KEY) reader.skipTags()
+    return api.response.read(reader)
+  }
+
+  /** Waits for no response. Returns the correlation id. */
+  send<Request extends Shape, Response extends Shape>(
+    api: Api<Request, Response>,
+    request: NoInfer<WrittenShape<Request>>,
+    version = api.versions[1],
+  ): number {
+    const writer = new WireWriter()
+    writer.int32(0)
+    writer.int16(api.key)
+    writer.int16(version)
+    writer.int32(++this.#correlationId)
+    writer.string('wire-client')
+    writer.version = version
+    writer.isFlexible = isFlexible(api, version)
+    writer.noTags()
+    api.request.write(writer, request)
+    const frame = Buffer.concat(writer.finish())
+    frame.writeInt32BE(frame.length - 4, 0)
+    this.socket.write(frame)
+    return this.#correlationId
+  }
+}
