@@ -33,7 +33,7 @@ export interface LogPlace {
 /** The messages of a packed record, as the logs have to know them. The protocol whose format it is says so. */
 export interface PackedFormat {
   /**
-   * A batch without packed records, with the same base position, time and term, and each message at its own position. Undefined when no message is left: a
+   * Of a batch that is one packed record: a batch without packed records, with the same base position, time and term, and each message at its own position. Undefined when no message is left: a
    * record that can't be read is left out, counted and logged.
    */
   unpack(log: LogId, batch: RecordBatch): RecordBatch | undefined

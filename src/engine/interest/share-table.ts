@@ -91,6 +91,10 @@ export class ShareTable implements CommitListener, ShareFeed {
     return log === this.#offering ? this.#record.position : undefined
   }
 
+  wantsAny(topics: readonly string[]): boolean {
+    return this.#size > 0 && topics.some((topic) => this.#route(topic).length > 0)
+  }
+
   onCommitted(log: LogId, batch: RecordBatch): void {
     if (this.#size === 0) return
     const routes = this.#scratch

@@ -3,7 +3,7 @@
 // of those, and from the tail where the store ends. Every call does a bounded amount of work and says where to go on.
 import { must } from '#base/assert'
 import type { Counter } from '#base/port/metrics'
-import type { Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { FilterSet } from './filter-set.ts'
 import type { Chunk } from './key-layout.ts'
@@ -16,6 +16,7 @@ import type { RecordSet, StoredRecords } from './stored-records.ts'
 import type { Tail, TailEntry } from './tail.ts'
 import type { Topic } from './topic.ts'
 import type { TopicDictionary } from './topic-dictionary.ts'
+import type { Unpacker } from './unpacker.ts'
 
 /** More matching topics than this are not merged run by run: the log is gone through by its chunks. */
 const TOPICS_MAX = 256
@@ -35,6 +36,7 @@ const TAIL_LOOKED_MAX = 2048
 
 /** What a log shows to its readers. */
 export interface ReadableLog {
+  readonly log: LogId
   /** The log was removed: there is nothing to be read, whatever fails. */
   readonly isAbandoned: boolean
   readonly replacement: Replacement
@@ -67,7 +69,7 @@ interface Progress {
   readonly filters: FilterSet
   readonly bytesMax: number
   readonly recordsMax: number
-  readonly batches: RecordBatch[]
+  batches: RecordBatch[]
   bytes: number
   records: number
   /** Everything before it has been looked at. */
@@ -81,12 +83,14 @@ export type ReadPlan = keyof PlanCounters
 export class CatchUp {
   readonly #log: ReadableLog
   readonly #plans: PlanCounters
+  readonly #unpacker: Unpacker
   readonly #selection = new RecordSelection()
   readonly #everything = new FilterSet('all')
   readonly #recent = new RecentChunks()
   readonly #planCounts: Record<ReadPlan, number> = { nothing: 0, topics: 0, chunks: 0, tail: 0 }
 
-  constructor(log: ReadableLog, plans: PlanCounters) {
+  constructor(log: ReadableLog, plans: PlanCounters, unpacker: Unpacker) {
+    this.#unpacker = unpacker
     this.#log = log
     this.#plans = plans
   }
@@ -97,11 +101,17 @@ export class CatchUp {
   }
 
   /** `request.from` past the end reads from the end: the log has lost what was there. Rejects with dataDamaged. */
-  read(request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
-    return this.readMatching(new FilterSet(request.filters), request.from, request.bytesMax, request.recordsMax)
+  read({ filters, from, bytesMax, recordsMax, asStored = false }: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+    return this.readMatching(new FilterSet(filters), from, bytesMax, recordsMax, asStored)
   }
 
-  async readMatching(filters: FilterSet, from: Position, bytesMax: number, recordsMax = Number.POSITIVE_INFINITY): Promise<ReadResult> {
+  async readMatching(
+    filters: FilterSet,
+    from: Position,
+    bytesMax: number,
+    recordsMax = Number.POSITIVE_INFINITY,
+    asStored = true,
+  ): Promise<ReadResult> {
     for (;;) {
       const { replacement } = this.#log
       if (replacement.underWay !== undefined) await replacement.underWay
@@ -118,6 +128,7 @@ export class CatchUp {
       if (this.#firstFrom(from) !== first || replacement.count !== count) continue
       // So may this replica have let go of it.
       this.#log.requireHeld(from)
+      if (!asStored && progress.batches.some(hasPacked)) this.#unpack(progress, first)
       const result = {
         batches: progress.batches,
         next: progress.at,
@@ -129,7 +140,7 @@ export class CatchUp {
     }
   }
 
-  /** The records at exactly these positions, ascending, that are still there. */
+  /** The messages at exactly these positions, ascending, that are still there. */
   fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
     return this.#log.replacement.read(() => this.#fetch(positions))
   }
@@ -154,11 +165,20 @@ export class CatchUp {
       const wanted: Wanted = { filters: this.#everything, from: position, to: end, positions: set }
       for (const sources of sets) {
         const batch = this.#selection.select(sources, wanted, end)
-        if (batch !== undefined) batches.push(batch)
+        if (batch?.hasPacked) batches.push(...this.#unpacker.pick(this.#log.log, batch, set))
+        else if (batch !== undefined) batches.push(batch)
       }
       done = end - 1
     }
     return batches
+  }
+
+  /** Replaces what was found by its messages from `first` on, as many as the reader takes. */
+  #unpack(progress: Progress, first: Position): void {
+    const { bytesMax, recordsMax } = progress
+    const { batches, next } = this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
+    progress.batches = batches
+    progress.at = next ?? progress.at
   }
 
   #unlessMoot(error: unknown, count: number): void {
@@ -325,6 +345,8 @@ export class CatchUp {
     if (progress.bytes >= progress.bytesMax || progress.records >= progress.recordsMax) progress.full = true
   }
 }
+
+const hasPacked = (batch: RecordBatch): boolean => batch.hasPacked
 
 function begin(filters: FilterSet, from: Position, bytesMax: number, recordsMax: number): Progress {
   return {

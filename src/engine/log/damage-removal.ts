@@ -120,7 +120,7 @@ function countOf(batches: readonly SurveyedBatch[], topic: string): number {
     const place = batch.topics.indexOf(topic)
     if (place < 0) continue
     cursor.reset(batch)
-    while (cursor.next()) if (cursor.topic === place) count++
+    while (cursor.next()) if (cursor.topic === place) count += cursor.count
   }
   return count
 }

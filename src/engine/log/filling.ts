@@ -10,7 +10,7 @@ import { FilterSet } from './filter-set.ts'
 import type { PartialReplica } from './holding-table.ts'
 import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRecordKey, removalOf } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
-import { RecordSelection } from './record-selection.ts'
+import { endOf, firstRecordOf, RecordSelection } from './record-selection.ts'
 import { encodeHeld } from './reference.ts'
 import type { StripeMachine, StripeStore } from './stripe-machine.ts'
 import type { Topic } from './topic.ts'
@@ -23,7 +23,7 @@ const CHUNKS_STEP = 256
 
 /** A replica that has all records. Rejects with notReady when none answers. */
 export interface WholeReplica {
-  /** Records of all topics, as `EngineClient.read` gives them. */
+  /** Records of all topics, as `EngineClient.read` gives them with `asStored`. */
   readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult>
   positionAt(log: LogId, timeMs: number): Promise<Position>
 }
@@ -108,9 +108,11 @@ export class Filling {
       const wanted = { filters: this.#everything, from: this.#at, to: own.from }
       const selected = this.#selection.select([given], wanted, undefined)
       if (selected === undefined) continue
-      const batch = selected.basePosition < this.#at ? this.#beginningAt(this.#at, selected) : selected
+      // The log may begin inside a packed record.
+      const base = Math.min(this.#at, firstRecordOf(selected).position)
+      const batch = selected.basePosition < base ? this.#beginningAt(base, selected) : selected
       if (this.#builder.isFullFor(batch)) bytes += this.#close(operations)
-      const end = this.#endOf(batch)
+      const end = endOf(batch)
       const topics = batch.topics.map((name) => this.#store.dictionary.touchOld(name, end - 1))
       for (const topic of topics) touched.add(topic)
       addRecordKeys(log.keys, batch, topics, this.#cursor, operations)
@@ -137,14 +139,6 @@ export class Filling {
     const moved = builder.build()
     moved.stamp(base, batch.appendTimeMs, batch.term)
     return moved
-  }
-
-  #endOf(batch: RecordBatch): Position {
-    const cursor = this.#cursor
-    cursor.reset(batch)
-    let end = batch.basePosition
-    while (cursor.next()) end = cursor.position + 1
-    return end
   }
 
   #close(operations: KvOperation[]): number {

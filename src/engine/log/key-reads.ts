@@ -29,14 +29,14 @@ export class KeyReads {
     this.#catchUp = catchUp
   }
 
-  /** Rejects with dataDamaged. */
-  async read(request: Omit<KeyReadRequest, 'log'>): Promise<ReadResult> {
+  /** `isIndexed`: false for a log of packed records, whose keys are in no index: it is looked through. Rejects with dataDamaged. */
+  async read(request: Omit<KeyReadRequest, 'log'>, isIndexed = true): Promise<ReadResult> {
     const { replacement } = this.#log
     for (;;) {
       if (replacement.underWay !== undefined) await replacement.underWay
       const { count } = replacement
       try {
-        const result = await this.#read(request)
+        const result = await this.#read(request, isIndexed)
         if (replacement.count === count) return result
       } catch (error) {
         if (replacement.count === count) throw error
@@ -44,13 +44,14 @@ export class KeyReads {
     }
   }
 
-  async #read({ topic, key, from, bytesMax }: Omit<KeyReadRequest, 'log'>): Promise<ReadResult> {
+  async #read({ topic, key, from, bytesMax }: Omit<KeyReadRequest, 'log'>, isIndexed: boolean): Promise<ReadResult> {
     this.#log.requireHeld(from)
     const first = Math.min(Math.max(from, this.#log.start), this.#log.tail.end)
     const progress: Progress = { filters: new FilterSet([topic]), key, batches: [], bytes: 0, at: first }
-    if (!(await this.#readStored(progress, topic, bytesMax)))
+    if (isIndexed && !(await this.#readStored(progress, topic, bytesMax)))
       return { batches: progress.batches, next: progress.at, atEnd: false, from: first }
-    const rest = await this.#catchUp.readMatching(progress.filters, progress.at, Math.max(1, bytesMax - progress.bytes))
+    const bytesLeft = Math.max(1, bytesMax - progress.bytes)
+    const rest = await this.#catchUp.readMatching(progress.filters, progress.at, bytesLeft, Number.POSITIVE_INFINITY, false)
     for (const batch of rest.batches) this.#take(progress, [batch], Number.POSITIVE_INFINITY)
     return {
       batches: progress.batches,

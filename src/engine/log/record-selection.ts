@@ -6,7 +6,7 @@ import type { Position } from '#contract/client/engine-client'
 import { ATTRIBUTE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 import type { FilterSet } from './filter-set.ts'
 
-/** Records with a position in [from, to), and, when given, among `positions` and with that key, whose topic matches. */
+/** Records with a position in [from, to), and, when given, among `positions` and with that key, whose topic matches. A packed record is wanted whole when any of its positions is. */
 export interface Wanted {
   readonly filters: FilterSet
   readonly from: Position
@@ -33,10 +33,10 @@ class Head {
   advance(): boolean {
     const { from, to, positions, key } = this.#wanted
     while (this.cursor.next()) {
-      const position = this.cursor.position
+      const { position, count } = this.cursor
       if (position >= to) return false
-      if (position < from || this.#topicWanted[this.cursor.topic] !== true) continue
-      if (positions !== undefined && !positions.has(position)) continue
+      if (position + count <= from || this.#topicWanted[this.cursor.topic] !== true) continue
+      if (positions !== undefined && !hasAny(positions, position, count)) continue
       if (key === undefined || this.#hasKey(key)) return true
     }
     return false
@@ -87,17 +87,32 @@ export class RecordSelection {
   }
 }
 
+function hasAny(positions: ReadonlySet<Position>, first: Position, count: number): boolean {
+  if (count === 1) return positions.has(first)
+  for (const position of positions) if (position >= first && position < first + count) return true
+  return false
+}
+
 function isWhollyWanted(batch: RecordBatch, wanted: Wanted, end: Position | undefined): boolean {
-  if (wanted.positions !== undefined || wanted.key !== undefined || batch.basePosition < wanted.from) return false
+  if (wanted.positions !== undefined || wanted.key !== undefined) return false
+  if (batch.basePosition < wanted.from && !(batch.hasPacked && firstRecordOf(batch).end > wanted.from)) return false
   if ((end ?? endOf(batch)) > wanted.to) return false
   return batch.topics.every((topic) => wanted.filters.matches(topic))
 }
 
+/** The positions of the first record: a batch with gaps may begin before it. */
+export function firstRecordOf(batch: RecordBatch): { readonly position: Position; readonly end: Position } {
+  const cursor = new RecordCursor()
+  cursor.reset(batch)
+  cursor.next()
+  return { position: cursor.position, end: cursor.position + cursor.count }
+}
+
 /** Position after the last record. Batches with gaps must be looked through. */
-function endOf(batch: RecordBatch): Position {
+export function endOf(batch: RecordBatch): Position {
   const cursor = new RecordCursor()
   cursor.reset(batch)
   let end = batch.basePosition
-  while (cursor.next()) end = cursor.position + 1
+  while (cursor.next()) end = cursor.position + cursor.count
   return end
 }

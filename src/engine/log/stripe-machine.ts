@@ -37,6 +37,7 @@ import type { StripeMetrics } from './stripe-metrics.ts'
 import { Tail, type TailBudget } from './tail.ts'
 import type { Topic } from './topic.ts'
 import { TopicDictionary } from './topic-dictionary.ts'
+import type { Unpacker } from './unpacker.ts'
 import { WriterTable } from './writer-table.ts'
 
 /** Bytes of retained records read again in one step after a restart. */
@@ -71,6 +72,7 @@ export interface StripeShare {
   readonly budget: TailBudget
   readonly chunkBuilder: ChunkWriter
   readonly entryCache: EntryCache
+  readonly unpacker: Unpacker
   /** Bytes that may wait for the store before applying waits too. */
   readonly backlogBytesMax: number
   /** False on a node without data: of a stored log it keeps the newest records, in memory, and the rest is read from other nodes. */
@@ -148,7 +150,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
       const writer = new StateWriter(kv, clock, crash, stored.keys, share.chunkBuilder, dictionary, this, share.backlogBytesMax)
       this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords() }
     }
-    this.catchUp = new CatchUp(this, share.metrics.plans)
+    this.catchUp = new CatchUp(this, share.metrics.plans, share.unpacker)
     this.keyReads = new KeyReads(this, this.catchUp)
     const viewed = storage === 'memory' ? fleetingLog(log, share.ports.clock.realtime()) : log
     this.retained = new RetainedView(viewed, share.meta, share.ports, (from, to) => this.#readAgain(from, to))

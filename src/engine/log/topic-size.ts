@@ -52,7 +52,7 @@ function unstoredSize({ tail }: StripeMachine, name: string): { messages: number
     cursor.reset(batch)
     while (cursor.next()) {
       if (cursor.topic !== topic) continue
-      size.messages++
+      size.messages += cursor.count
       size.bytes += cursor.end - cursor.start
     }
   }

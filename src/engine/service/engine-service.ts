@@ -24,6 +24,7 @@ import type {
   StorageType,
   TailSink,
 } from '#contract/client/engine-client'
+import type { PackedFormat } from '#contract/client/partition-client'
 import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
@@ -101,7 +102,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
       },
     }
     const listenerOf = (storage: StorageType): CommitListener => (storage === 'memory' && cluster !== undefined ? inMemory : this.#feed)
-    const shares = createStripeShares({ ...ports, logger }, options, meta, listenerOf, cluster?.node)
+    const shares = createStripeShares({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
     const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
@@ -161,6 +162,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
   connect(log: LogId, proposer: Proposer, entries?: EntryReader, shared?: ReplicaGroup): void {
     must(this.#table.get(log), 'stripes are there for good').connect(proposer, entries, shared !== undefined)
     if (shared !== undefined) must(this.#cluster, 'only an engine that is one of several shares its logs').add(log, shared)
+  }
+
+  /** Says how packed records become messages. Before the groups start, on every node: without it, readers pass over them. */
+  useFormat(format: PackedFormat): void {
+    this.#feed.unpacker.format = format
   }
 
   /** Waits until every log is led here, or has caught up: the groups of the stripes must have been started, and meta. */

@@ -56,7 +56,8 @@ export class LogReader implements LogReads {
     if (stripe === undefined) return Promise.resolve(this.#nothingOf(request))
     const { machine } = stripe
     const distant = this.#distant(machine, request.from)
-    const reading = distant === undefined ? machine.keyReads.read(request) : distant.readKey({ ...request, log: machine.log })
+    const isIndexed = this.#table.describe(machine.log)?.partition === undefined
+    const reading = distant === undefined ? machine.keyReads.read(request, isIndexed) : distant.readKey({ ...request, log: machine.log })
     this.#upkeep.watch({ log: request.log, from: request.from }, reading)
     return reading
   }

@@ -7,6 +7,7 @@ import { EntryCache } from '../log/entry-cache.ts'
 import { ReferenceBuilder } from '../log/reference-builder.ts'
 import type { CommitListener, StripeShare } from '../log/stripe-machine.ts'
 import { TailBudget } from '../log/tail.ts'
+import type { Unpacker } from '../log/unpacker.ts'
 import { createEvictionCounter, createStripeMetrics } from './engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
 
@@ -23,6 +24,7 @@ export function createStripeShares(
   { tailBytes, memoryBytes, keepsRecords = true }: Pick<EngineOptions, 'tailBytes' | 'memoryBytes' | 'keepsRecords'>,
   meta: EngineMeta,
   listenerOf: (storage: StorageType) => CommitListener,
+  unpacker: Unpacker,
   node: NodeId | undefined,
 ): StripeShares {
   const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
@@ -34,6 +36,7 @@ export function createStripeShares(
     budget: new TailBudget(budgetBytes, createEvictionCounter(ports.metrics, storage)),
     chunkBuilder,
     entryCache,
+    unpacker,
     backlogBytesMax: BACKLOG_BYTES_MAX,
     keepsRecords,
     node,

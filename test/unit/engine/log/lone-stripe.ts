@@ -7,6 +7,7 @@ import { ReferenceBuilder } from '../../../../src/engine/log/reference-builder.t
 import { Stripe } from '../../../../src/engine/log/stripe.ts'
 import type { CommitListener, StripeShare } from '../../../../src/engine/log/stripe-machine.ts'
 import { TailBudget } from '../../../../src/engine/log/tail.ts'
+import { Unpacker } from '../../../../src/engine/log/unpacker.ts'
 import { FakeMeta, ManualClock } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
 
@@ -60,6 +61,7 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     budget: new TailBudget(options.tailBytes ?? 1 << 20, () => {}),
     chunkBuilder: storage === 'segment' ? new ReferenceBuilder() : new ChunkBuilder(),
     entryCache: new EntryCache(1 << 20),
+    unpacker: new Unpacker(),
     backlogBytesMax: 1 << 24,
     keepsRecords: true,
     node: options.node,

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// Packed records in a format of the tests: their payload is a JSON list of messages.
+import type { LogId } from '#contract/client/engine-client'
+import type { PackedFormat } from '#contract/client/partition-client'
+import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
+import { ATTRIBUTE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+
+/** Distance to the position of the record, key, and value; null says that the key is gone. */
+type Message = readonly [delta: number, key: string, value: string | null]
+
+const NONE = Buffer.alloc(0)
+
+/** A batch of one packed record. Each message is written 'key=value', or 'key' for one without a value. */
+export function packedBatch(topic: string, texts: readonly string[], fields: Partial<PackedFields> = {}): RecordBatch {
+  const messages = texts.map((text, delta): Message => {
+    const [key = '', value = null] = text.split('=')
+    return [delta, key, value]
+  })
+  const builder = new RecordBatchBuilder(64)
+  const all = { count: texts.length, newestMs: 0, producer: NO_PRODUCER, producerEpoch: 0, firstSequence: 0, ...fields }
+  builder.appendPacked(builder.topic(topic), all, Buffer.from(JSON.stringify(messages)))
+  return builder.build()
+}
+
+export class JsonFormat implements PackedFormat {
+  unpacked = 0
+
+  /** The payload of each message is its value. */
+  unpack(_log: LogId, batch: RecordBatch): RecordBatch | undefined {
+    this.unpacked++
+    const cursor = new RecordCursor()
+    cursor.reset(batch)
+    cursor.next()
+    const builder = new RecordBatchBuilder(64)
+    for (const [delta, key, value] of parse(batch.bytes.subarray(cursor.payloadStart, cursor.end))) {
+      const payload = Buffer.from(value ?? '')
+      const topic = builder.topic(batch.topics[0] as string)
+      builder.append(topic, 1 | ATTRIBUTE.key, 0, 0, -1, NONE, payload, 0, payload.length, delta, Buffer.from(key))
+    }
+    if (builder.recordCount === 0) return undefined
+    const messages = builder.build()
+    messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
+    return messages
+  }
+}
+
+const parse = (payload: Buffer): readonly Message[] => JSON.parse(payload.toString())
