@@ -8,7 +8,7 @@ import { asMember, workerConfig } from '#base/config/worker-config'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
 import { inTurns } from '#base/turns'
-import { CryptoRandom, type DealtConnection, DealtNetwork, WorkerMetrics, WorkerProcess, WorkerTeam } from '#runtime'
+import { CryptoRandom, type DealtConnection, DealtNetwork, NodeNetwork, WorkerMetrics, WorkerProcess, WorkerTeam } from '#runtime'
 import type { MetricsSource } from '#server'
 import { WORKER_OPTION } from './arguments.ts'
 import { piecesOf } from './config-pieces.ts'
@@ -54,7 +54,7 @@ export class NodeWorkers implements SharedProcess {
 
   /** `socketsMax`: of one process. */
   openNetwork(logger: Logger, socketsMax: number): Network {
-    this.#network = new DealtNetwork(logger, this.#count * socketsMax)
+    this.#network = new DealtNetwork(logger, this.#count * socketsMax, new NodeNetwork(logger, socketsMax))
     return this.#network
   }
 

@@ -17,6 +17,12 @@ export const isNodeAddress = (address: string): boolean => Number(NODE_ADDRESS.e
 /** Whether only this machine can reach a listener on `host`. Any other name may be an address of the outside. */
 export const isLoopback = (host: string): boolean => host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
 
+/** Whether a listener on `host` is reached at all addresses of the machine. */
+export const isWildcard = (host: string): boolean => host === '0.0.0.0' || /^[0:]*::[0:]*$/.test(host)
+
+/** A listener on '::' sees addresses of IPv4 as '::ffff:192.0.2.1'. Returns them as '192.0.2.1', and others as they are. */
+export const unmapped = (host: string): string => host.replace(/^::ffff:(?=\d+\.)/i, '')
+
 /** What the system says when it refuses to bind `address`, with what the reader can do. */
 export function listenError(address: string, cause: Error & { readonly code?: string | undefined }): PlatformError {
   const options = { detail: { address, errno: cause.code ?? 'unknown' }, cause }

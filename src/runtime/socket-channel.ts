@@ -54,6 +54,10 @@ export class SocketChannel implements Channel {
     socket.on('end', onEnd)
   }
 
+  localHost(): string | undefined {
+    return this.#socket.localAddress
+  }
+
   /** Bytes for a peer that has closed, or after `end`, go nowhere. */
   write(bytes: Buffer): void {
     const socket = this.#socket

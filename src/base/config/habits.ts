@@ -12,6 +12,7 @@ const HABITS: readonly (readonly [path: string, names: string])[] = [
   ['mqtt.wss_port', 'websocket_tls_port'],
   ['mqtt.bind', 'host bind_address bind_addr bind_interface address listen listen_address interface ip'],
   ['mqtt.connections_max', 'max_connections max_clients maxconn connection_limit global_max_connections'],
+  ['kafka.advertised_address', 'advertised_listeners advertised_host_name advertised_host advertised_kafka_api'],
   ['mqtt.max_packet_size', 'message_size_limit max_message_size max_payload_size max_packet_bytes'],
   ['mqtt.max_qos', 'max_qos_allowed qos'],
   ['mqtt.keep_alive_max', 'max_keepalive keepalive keep_alive keepalive_interval server_keepalive'],

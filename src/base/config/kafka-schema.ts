@@ -2,7 +2,7 @@
 // The keys of the listener for Kafka clients, and of its topics and consumer groups.
 import { isValidFilter } from '../topic-filter.ts'
 import { boolean, duration, integer, section, size, tables, text } from './key.ts'
-import { HOST } from './text/place.ts'
+import { ADVERTISED, HOST } from './text/place.ts'
 
 export const KAFKA_TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 
@@ -10,7 +10,24 @@ export const KAFKA_TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 export const KAFKA = section('Kafka clients, on the same stored messages. Off until a port is set.', {
   // Where clients connect.
   port: integer({ default: 0, min: 0, max: 65535, text: 'Port for Kafka clients, usually 9092; 0 turns it off.' }),
-  bind: text({ default: '127.0.0.1', ...HOST, text: 'Address of the listeners for Kafka clients.' }),
+  tlsPort: integer({ default: 0, min: 0, max: 65535, text: 'Port for Kafka clients with TLS, usually 9093; 0 turns it off. Needs [tls].' }),
+  bind: text({ default: '127.0.0.1', ...HOST, text: 'Address of the listeners for Kafka clients. Unless it is set: mqtt.bind.' }),
+  advertisedAddress: text({
+    default: '',
+    ...ADVERTISED,
+    text: 'Host, or host:port, at which clients are told to reach this node. Needed behind NAT, as in a container. Empty: an address of this machine.',
+  }),
+  advertisedTlsAddress: text({
+    default: '',
+    ...ADVERTISED,
+    text: 'Host, or host:port, for clients that come in by tls_port. Empty: the host of advertised_address, with tls_port.',
+  }),
+  connectionsMax: integer({ default: 10_000, min: 1, max: 1_000_000, text: 'Connections of each of the two ports.' }),
+  plainWithoutTls: boolean({
+    default: false,
+    reload: true,
+    text: 'Whether clients of other machines may send passwords and tokens (SASL PLAIN, OAUTHBEARER) without TLS. SCRAM is always offered.',
+  }),
   requestBytesMax: size({ default: '100MiB', min: '64KiB', max: '1GiB', text: 'Largest request.' }),
 
   // Topics.

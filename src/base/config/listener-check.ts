@@ -2,7 +2,7 @@
 // What must hold between the keys of listeners.
 import { isLoopback } from '../address.ts'
 import { hasOutsideSources } from './authentication.ts'
-import { isTls, isWebSocket, type ListenerSettings, listenersOf } from './listener.ts'
+import { isTls, isWebSocket, kafkaListenersOf, type ListenerSettings, listenersOf } from './listener.ts'
 import type { Conflict } from './problem.ts'
 import { type Config, rowPath } from './schema.ts'
 
@@ -10,7 +10,7 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
   const listeners = listenersOf(config)
   const further = listeners.slice(listeners.length - config.listener.length)
   return [
-    ...checkExposure(config, listeners, isSet),
+    ...checkExposure(config, [...listeners, ...kafkaListenersOf(config)], isSet),
     ...checkTls(config),
     ...config.listener.flatMap((row, index) => checkRow(row, further[index] as ListenerSettings, rowPath('listener', index))),
     ...checkNames(config),
@@ -32,9 +32,10 @@ function checkExposure(
   return [...new Set(exposed)].map((path) => ({ path, expected }))
 }
 
-function checkTls({ tls }: Config): readonly Conflict[] {
+function checkTls({ tls, kafka }: Config): readonly Conflict[] {
   if (tls.cert === '' && tls.key !== '') return [{ path: 'tls.cert', expected: 'a certificate, because tls.key is set' }]
   if (tls.cert !== '' && tls.key === '') return [{ path: 'tls.key', expected: 'a private key, because tls.cert is set' }]
+  if (tls.cert === '' && kafka.tlsPort !== 0) return [{ path: 'kafka.tls_port', expected: '0, or a certificate in tls.cert and tls.key' }]
   if (tls.verifyClient === 'none' || tls.ca !== '') return []
   return [{ path: 'tls.ca', expected: `a file, because tls.verify_client is "${tls.verifyClient}"` }]
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listeners that a configuration asks for: those of [mqtt] and those of [[listener]].
+// The listeners that a configuration asks for: those of [mqtt] and [[listener]] for MQTT, and those of [kafka].
 import type { Transport, VerifyClient } from '../port/network.ts'
 import { type Config, rowPath } from './schema.ts'
 
@@ -26,6 +26,8 @@ export interface ListenerSettings {
   /** Those of [mqtt] are named after their transport. */
   readonly name: string
   readonly transport: Transport
+  /** What the line that says where the node listens calls it; absent for MQTT. */
+  readonly scheme?: string
   readonly host: string
   readonly port: number
   /** For WebSocket. */
@@ -60,6 +62,26 @@ export const isTls = (transport: Transport): boolean => transport === 'tls' || t
 export const isWebSocket = (transport: Transport): boolean => transport === 'ws' || transport === 'wss'
 
 export const listenersOf = (config: Config): readonly ListenerSettings[] => [...simpleListeners(config), ...furtherListeners(config)]
+
+export const isKafkaOn = ({ kafka }: Config): boolean => kafka.port !== 0 || kafka.tlsPort !== 0
+
+export function kafkaListenersOf({ kafka, mqtt, tls }: Config): readonly ListenerSettings[] {
+  const common = {
+    host: kafka.bind,
+    path: '',
+    origins: [],
+    connectionsMax: kafka.connectionsMax,
+    admission: ADMISSION_OF_NODE,
+    maxMessageRate: 0,
+    maxByteRate: 0,
+    hostPath: kafka.bind === mqtt.bind ? 'mqtt.bind' : 'kafka.bind',
+  }
+  const both: readonly ListenerSettings[] = [
+    { ...common, name: 'kafka', scheme: 'kafka', transport: 'tcp', port: kafka.port, tls: undefined },
+    { ...common, name: 'kafka-tls', scheme: 'kafka+tls', transport: 'tls', port: kafka.tlsPort, tls: tlsOf({}, tls) },
+  ]
+  return both.filter(({ port }) => port !== 0)
+}
 
 /** Those of [mqtt] that have a port but no certificate, and therefore are not open. */
 export const closedListeners = ({ mqtt, tls }: Config): readonly Transport[] =>

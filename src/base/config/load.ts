@@ -100,6 +100,14 @@ function settingAt(settings: Settings, path: string): Setting {
 function derive(settings: Map<string, Setting>): void {
   deriveAnonymous(settings)
   deriveMembers(settings)
+  deriveKafkaBind(settings)
+}
+
+/** Whoever has opened the node to MQTT clients of other machines, as the container image does, means Kafka clients too. */
+function deriveKafkaBind(settings: Map<string, Setting>): void {
+  const bind = settings.get('kafka.bind')
+  const isOn = ['kafka.port', 'kafka.tls_port'].some((path) => settings.get(path)?.value !== 0)
+  if (isOn && bind?.source.kind === 'default') settings.set('kafka.bind', { ...bind, value: settings.get('mqtt.bind')?.value })
 }
 
 /** A join token says who is in the cluster, and that this node is not. */

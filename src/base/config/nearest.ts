@@ -14,7 +14,9 @@ export function nearest(path: string, known: readonly string[]): string | undefi
   const written = path.toLowerCase().replaceAll('-', '_')
   let best: string | undefined
   let bestDistance = Number.POSITIVE_INFINITY
-  for (const candidate of known) {
+  // Kafka's keys have names that those of MQTT have too, here or at other brokers. Who means one of them says so.
+  const candidates = mistakes(written.slice(0, KAFKA.length), KAFKA) <= 2 ? known : known.filter((other) => !isShadow(other))
+  for (const candidate of candidates) {
     const distance = mistakes(written, candidate)
     if (distance < bestDistance) {
       best = candidate
@@ -25,6 +27,10 @@ export function nearest(path: string, known: readonly string[]): string | undefi
   const habit = bestDistance <= 1 ? undefined : habitOf(lastName(written))
   return habit !== undefined && known.includes(habit) ? habit : best
 }
+
+const KAFKA = 'kafka.'
+
+const isShadow = (path: string): boolean => /^kafka\.(port|tls_port|bind|connections_max|topic)$/.test(path)
 
 /** Mistakes between the two; Infinity when they are so many that the one was not meant to be the other. */
 function mistakes(path: string, candidate: string): number {

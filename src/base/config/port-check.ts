@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // No two servers of a node can have the same port of the same address. The system would refuse the second one, and name neither key.
 import { joinAddress } from '../address.ts'
-import { listenersOf } from './listener.ts'
+import { kafkaListenersOf, listenersOf } from './listener.ts'
 import type { Conflict } from './problem.ts'
 import { type Config, rowPath } from './schema.ts'
 
@@ -27,6 +27,7 @@ export function checkPorts(config: Config, isSet: (path: string) => boolean): re
 function placesOf(config: Config): readonly Place[] {
   const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker } = config
   const listeners = roles.includes('broker') ? listenersOf(config) : []
+  const kafka = roles.includes('broker') ? kafkaListenersOf(config) : []
   const simple = listeners.length - listener.length
   const workers = broker.workers === 1 ? 0 : broker.workers
   return [
@@ -38,6 +39,7 @@ function placesOf(config: Config): readonly Place[] {
       port,
       path: index < simple ? `mqtt.${transport}_port` : `${rowPath('listener', index - simple)}.port`,
     })),
+    ...kafka.map(({ host, port, transport }) => ({ host, port, path: transport === 'tls' ? 'kafka.tls_port' : 'kafka.port' })),
   ]
 }
 

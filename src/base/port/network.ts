@@ -34,6 +34,8 @@ export interface Channel {
   readonly transport: Transport
   /** Peer, for logs and limits: '192.0.2.1:50000'. */
   readonly remote: string
+  /** The address of this machine to which the peer has connected, without the port. Only channels of TCP and TLS tell it. */
+  localHost?(): string | undefined
   /** Undefined when the peer showed none, or was not asked. One that could not be verified never gets as far as a channel. */
   readonly certificate: ClientCertificate | undefined
   /** Queues bytes, which must not change afterwards. */
@@ -65,6 +67,10 @@ export interface Listener {
 export interface Network {
   /** Other processes serve what is accepted here: nothing comes of a channel but its end, and it can only be held back or closed. */
   readonly servesElsewhere?: boolean
+  /** There with `servesElsewhere`: for listeners whose connections this process serves itself. */
+  readonly servedHere?: Network
+  /** Another process accepts the connections, and hands them to this one: a listener that the other one does not have gets none. */
+  readonly acceptsElsewhere?: boolean
   /** Channels that all listeners together can have open: the process has room for no more. */
   readonly channelsMax: number
   /** Throws configInvalid when the certificates cannot be used. */

@@ -54,7 +54,7 @@ export class ListenerSet {
 
   /** Of those that are open: 'mqtt 127.0.0.1:1883'. */
   get addresses(): readonly string[] {
-    return this.#open.map(({ settings, listener }) => `${SCHEME[settings.transport]} ${listener.address}`)
+    return this.#open.map(({ settings, listener }) => `${settings.scheme ?? SCHEME[settings.transport]} ${listener.address}`)
   }
 
   /** Rejects with configInvalid or addressInUse; what is open by then stays so until `stop`. */

@@ -24,6 +24,7 @@ export const NODE_PARTS = Object.freeze([
   'deliveryClues',
   'topics',
   'connectors',
+  'kafkaBrokers',
 ] as const)
 export type NodePart = (typeof NODE_PARTS)[number]
 

@@ -3,7 +3,7 @@
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { ApiRoute } from '#contract/http/route'
-import { loneBroker } from './cluster/brokers.ts'
+import { LiveBrokers } from './cluster/live-brokers.ts'
 import { KafkaListener } from './connection/kafka-listener.ts'
 import type { KafkaContext } from './context.ts'
 import type { Service } from './service.ts'
@@ -25,11 +25,9 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
       inForce = next
     },
   }
-  const { nodeId, clusterName, kafka } = config
-  const brokers = loneBroker(nodeId, clusterName, kafka.port)
-  void brokers
+  const brokers = new LiveBrokers(context)
 
   const services: Service[] = []
 
-  return { components: [settings, new KafkaListener(context, services)], routes: [] }
+  return { components: [settings, brokers, new KafkaListener(context, brokers, services)], routes: [] }
 }

@@ -11,13 +11,15 @@ import { Dealer } from './dealer.ts'
 
 export class DealtNetwork implements Network {
   readonly servesElsewhere = true
+  readonly servedHere: Network
   readonly channelsMax: number
   readonly dealer = new Dealer<DealtConnection>()
   readonly #logger: Logger
   readonly #listeners: DealtListener[] = []
 
   /** `channelsMax`: of all workers together. */
-  constructor(logger: Logger, channelsMax: number) {
+  constructor(logger: Logger, channelsMax: number, servedHere: Network) {
+    this.servedHere = servedHere
     this.#logger = logger.scope('network')
     this.channelsMax = channelsMax
   }

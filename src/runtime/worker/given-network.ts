@@ -17,6 +17,7 @@ interface ClientSocket extends Socket {
 }
 
 export class GivenNetwork implements Network {
+  readonly acceptsElsewhere = true
   /** The node sees to it that there are not too many. */
   readonly channelsMax = Number.POSITIVE_INFINITY
   readonly #logger: Logger

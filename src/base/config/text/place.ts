@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Paths and addresses as configurations hold them, and what people write in their place.
+import { hostOf, isNodeAddress, isWildcard } from '../../address.ts'
 import { parseIpAddress } from '../../ip-network.ts'
 
 const HOME = /^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/
@@ -41,3 +42,19 @@ function explainHost(text: string): string | undefined {
 }
 
 export const HOST = { pattern: { test: isHost }, expected: 'an IP address or a host name', explain: explainHost } as const
+
+export interface AdvertisedAddress {
+  readonly host: string
+  readonly port: number | undefined
+}
+
+/** Reads 'host', 'host:port', '::1' or '[::1]:port'. Undefined for anything at which no client can reach a server. */
+export function readAdvertised(text: string): AdvertisedAddress | undefined {
+  const [host, port] = isNodeAddress(text) ? [hostOf(text), Number(text.slice(text.lastIndexOf(':') + 1))] : [text, undefined]
+  return isHost(host) && !isWildcard(host) ? { host, port } : undefined
+}
+
+export const ADVERTISED = {
+  pattern: { test: (text: string) => text === '' || readAdvertised(text) !== undefined },
+  expected: 'a host or host:port that clients can reach, such as "broker.example:9092": no scheme, and not "0.0.0.0"; "" for none',
+} as const

@@ -12,7 +12,7 @@ export interface Brokers {
   readonly self: number
   /** The same on all nodes. */
   readonly clusterId: string
-  /** By ascending node; this one is always among them. */
+  /** By ascending node, and never empty. This one is among them if it serves Kafka clients, or knows of none that does. */
   readonly live: readonly number[]
   /** Where this client reaches each of them. */
   addressesFor(caller: Caller): readonly BrokerAddress[]
@@ -21,13 +21,3 @@ export interface Brokers {
   /** `changed` is called after `live` has changed. */
   follow(changed: () => void): void
 }
-
-/** Of a node without others. */
-export const loneBroker = (self: number, clusterId: string, port: number): Brokers => ({
-  self,
-  clusterId,
-  live: [self],
-  addressesFor: ({ localHost }) => [{ nodeId: self, host: localHost, port }],
-  pick: () => self,
-  follow: () => {},
-})

@@ -2,6 +2,7 @@
 // Accepts the connections of Kafka clients.
 import type { Component } from '#base/component'
 import type { Listener } from '#base/port/network'
+import { type LiveBrokers, servesKafka } from '../cluster/live-brokers.ts'
 import type { KafkaContext } from '../context.ts'
 import type { Service } from '../service.ts'
 import { KafkaConnection } from './connection.ts'
@@ -13,7 +14,10 @@ export class KafkaListener implements Component {
   readonly #connections = new Set<{ destroy(): void }>()
   #listener: Listener | undefined
 
-  constructor(context: KafkaContext, services: readonly Service[]) {
+  readonly #brokers: LiveBrokers
+
+  constructor(context: KafkaContext, brokers: LiveBrokers, services: readonly Service[]) {
+    this.#brokers = brokers
     this.#context = context
     this.#services = new Map(services.map((service) => [service.api.key, service]))
   }
@@ -25,20 +29,22 @@ export class KafkaListener implements Component {
   async start(): Promise<void> {
     const { ports, shared, config } = this.#context
     const { port, bind, requestBytesMax } = config().kafka
-    if (port === 0) return
+    if (port === 0 || !servesKafka(this.#context)) return
     const yes = (): boolean => true
     const rights = { sees: yes, mayRead: yes, mayWrite: yes, mayManage: yes, seesGroup: yes, mayUseGroup: yes }
     const context = { services: this.#services, refusals: shared.refusals, requestBytesMax, rights, crash: ports.crash }
-    this.#listener = ports.network.listener({ transport: 'tcp', host: bind, port })
+    this.#listener = (ports.network.servedHere ?? ports.network).listener({ transport: 'tcp', host: bind, port })
     await this.#listener.start((channel) => {
       const connection = new KafkaConnection(context, channel)
       this.#connections.add(channel)
       connection.whenClosed(() => this.#connections.delete(channel))
       return connection
     })
+    await this.#brokers.announce(true)
   }
 
   async stop(): Promise<void> {
+    await this.#brokers.announce(false)
     await this.#listener?.stop()
     for (const channel of this.#connections) channel.destroy()
   }

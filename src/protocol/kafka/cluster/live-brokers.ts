@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds out which nodes serve Kafka clients now. In rounds each node greets all others; greeting and reply both say where their sender is reached (D-850).
+import type { Component } from '#base/component'
+import { isKafkaOn } from '#base/config/listener'
+import { errorOf, isPlatformError } from '#base/error'
+import type { Timer } from '#base/port/clock'
+import type { PartOfNodes } from '#contract/client/every-node'
+import type { KafkaContext } from '../context.ts'
+import type { Caller } from '../service.ts'
+import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'
+import type { BrokerAddress, Brokers } from './brokers.ts'
+import { loadClusterId } from './cluster-id.ts'
+import { nodeInCharge } from './rendezvous.ts'
+
+interface Greeting {
+  readonly node: number
+  /** Absent while the node takes no Kafka clients. */
+  readonly endpoints?: Endpoints | undefined
+}
+
+type Greetings = { greet(greeting: Greeting): Promise<Greeting> }
+
+interface Peer {
+  readonly endpoints: Endpoints | undefined
+  /** The last round of this node in which the peer was heard. */
+  readonly round: number
+}
+
+const ROUND_MS = 400
+/** Of a node that takes no Kafka clients itself: the greetings of the others tell it nearly everything. */
+const ONLOOKER_ROUND_MS = 2_000
+const REPLY_MS = 1_000
+const SILENT_ROUNDS = 3
+const CONFIRM_MS = 2_000
+/** Only the read counts, not what it finds. */
+const CONFIRM_KEY = Buffer.from('kafka')
+
+/** Whether this process opens ports for Kafka clients. The workers of a node leave them to its main process. */
+export const servesKafka = ({ config, ports }: Pick<KafkaContext, 'config' | 'ports'>): boolean =>
+  isKafkaOn(config()) && config().roles.includes('broker') && ports.network.acceptsElsewhere !== true
+
+export class LiveBrokers implements Brokers, Component {
+  readonly name = 'kafka brokers'
+  readonly self: number
+  readonly #context: KafkaContext
+  readonly #serves: boolean
+  readonly #own: Endpoints
+  /** Undefined while Kafka is off. */
+  readonly #others: PartOfNodes<Greetings> | undefined
+  readonly #peers = new Map<number, Peer>()
+  readonly #followers: (() => void)[] = []
+  #clusterId = ''
+  #live: readonly number[]
+  #round = 0
+  #timer: Timer | undefined
+  #isOpen = false
+  #isConfirming = false
+  #isStopped = false
+
+  constructor(context: KafkaContext) {
+    this.#context = context
+    this.self = context.nodes.self
+    this.#live = [this.self]
+    this.#serves = servesKafka(context)
+    this.#own = endpointsOf(context.config(), 'self')
+    const greet = async ({ node, endpoints }: Greeting): Promise<Greeting> => {
+      if (node !== this.self) this.#peers.set(node, { endpoints, round: this.#round })
+      this.#update()
+      return this.#greeting
+    }
+    const hasOthers = isKafkaOn(context.config()) && context.standing !== undefined
+    this.#others = hasOthers ? context.nodes.share<Greetings>('kafkaBrokers', { greet }) : undefined
+  }
+
+  get clusterId(): string {
+    return this.#clusterId
+  }
+
+  get live(): readonly number[] {
+    return this.#live
+  }
+
+  addressesFor(caller: Caller): readonly BrokerAddress[] {
+    return this.#live.map((node) => addressFor(caller, node, this.#peers.get(node)?.endpoints ?? this.#own))
+  }
+
+  pick(key: string): number {
+    return nodeInCharge(this.#live, key)
+  }
+
+  follow(changed: () => void): void {
+    this.#followers.push(changed)
+  }
+
+  async start(): Promise<void> {
+    const { ports, tables, config } = this.#context
+    if (!isKafkaOn(config())) return
+    this.#clusterId = await loadClusterId(ports, tables, () => !this.#isStopped)
+    await this.#greetAll()
+    this.#arm()
+  }
+
+  /** The ports of this node have been opened, or are about to be closed. Resolves when the nodes that answer know it. */
+  async announce(isOpen: boolean): Promise<void> {
+    this.#isOpen = isOpen
+    await this.#greetAll()
+  }
+
+  interrupt(): void {
+    this.#isStopped = true
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  warnings(): readonly string[] {
+    const kinds = ({ plain, tls }: Endpoints): string => `${plain !== undefined} ${tls !== undefined}`
+    const unlike = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined && kinds(endpoints) !== kinds(this.#own))
+    return unlike.map(
+      ([node]) => `node ${node} differs in which of kafka.port and kafka.tls_port it opens: some clients cannot reach both nodes`,
+    )
+  }
+
+  /** A node without the metadata is of no use to clients, although it answers. */
+  get #greeting(): Greeting {
+    const { config, standing } = this.#context
+    const takesClients = this.#isOpen && standing?.hasMetadata !== false
+    return takesClients ? { node: this.self, endpoints: endpointsOf(config(), 'others') } : { node: this.self }
+  }
+
+  /** Rounds overlap: one that waits for a paused node does not delay the next. */
+  #arm(): void {
+    if (this.#isStopped || this.#others === undefined) return
+    const { clock, crash } = this.#context.ports
+    this.#timer = clock.after(this.#serves ? ROUND_MS : ONLOOKER_ROUND_MS, () => {
+      this.#arm()
+      this.#greetAll()
+        .then((round) => this.#dropSilent(round))
+        .catch((error: unknown) => crash(errorOf(error)))
+    })
+  }
+
+  /** Resolves with the number of the round. */
+  async #greetAll(): Promise<number> {
+    const round = ++this.#round
+    const replies = await this.#others?.all('greet', [this.#greeting], { withinMs: REPLY_MS }).catch(ignoreFailure)
+    for (const { node, value } of replies?.answers ?? []) {
+      // What the peer has said by itself since the round began is newer.
+      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { endpoints: value.endpoints, round })
+    }
+    this.#update()
+    return round
+  }
+
+  /**
+   * Silence may be the fault of this node, so it first proves that it reaches the metadata. One that is cut off would otherwise tell its clients that it is
+   * the only broker, and they would forget the others. One that stood still hears the waiting greetings meanwhile.
+   */
+  async #dropSilent(round: number): Promise<void> {
+    const silent = (): readonly number[] => [...this.#peers].filter(([, peer]) => round - peer.round >= SILENT_ROUNDS).map(([node]) => node)
+    if (this.#isConfirming || this.#isStopped || silent().length === 0) return
+    this.#isConfirming = true
+    const confirmed = await this.#context.kv.get(CONFIRM_KEY, { deadlineMs: CONFIRM_MS }).catch(ignoreFailure)
+    this.#isConfirming = false
+    if (confirmed === undefined) return
+    for (const node of silent()) this.#peers.delete(node)
+    this.#update()
+  }
+
+  #update(): void {
+    const others = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined).map(([node]) => node)
+    const live = (this.#serves || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
+    if (this.#isStopped || live.join() === this.#live.join()) return
+    this.#live = live
+    if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
+    for (const changed of this.#followers) changed()
+  }
+}
+
+/** The next round tries again. */
+function ignoreFailure(error: unknown): undefined {
+  if (!isPlatformError(error)) throw error
+  return undefined
+}

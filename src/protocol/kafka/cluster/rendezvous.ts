@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shares keys out among nodes by highest random weight: every node gets the same result from the same list, whatever it has seen before.
+import { crc32c } from '#base/crc32c'
+
+/** `nodes` is ascending and not empty. */
+export function nodeInCharge(nodes: readonly number[], key: string): number {
+  let chosen = nodes[0] as number
+  if (nodes.length === 1) return chosen
+  const sum = crc32c(Buffer.from(key))
+  let highest = -1
+  for (const node of nodes) {
+    const weight = scatter(sum ^ scatter(node))
+    if (weight <= highest) continue
+    highest = weight
+    chosen = node
+  }
+  return chosen
+}
+
+/** The last step of MurmurHash3. A CRC is linear: without this, keys that differ in one digit would favour the same nodes. */
+function scatter(value: number): number {
+  const first = Math.imul(value ^ (value >>> 16), 0x85ebca6b)
+  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35)
+  return (second ^ (second >>> 16)) >>> 0
+}
