@@ -65,6 +65,7 @@ export function composeEngine(
   const placeLog = (log: number, isRead: boolean): Promise<void> => host.homes.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {
     ...room,
+    node: config.nodeId,
     keepsRecords,
     placeLog,
     stripes,

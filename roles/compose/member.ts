@@ -99,7 +99,8 @@ export function composeMember(
   }
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
-  const options = { node: nodeId, boot: bootEpoch, server, client, others, members: conf, directory: service.logDirectory, replicas }
+  const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
+  const options = { node: nodeId, boot: bootEpoch, server, client, others, members: conf, replicas, ...catalogue }
   const stripes: RaftGroup[] = []
   const shared = { founders, groups: stripes, options, copies }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
@@ -109,7 +110,7 @@ export function composeMember(
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, nodes, alarms, { side, replicas })
   const logs = (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()]
-  const votesMax = (group: number): number => replicas.ofLog(engine?.describe(group - GROUP.log) ?? {})
+  const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const placed = { meta: groups, logs, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
   const placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
   serveMembership(server, config, service, placed, placement)
@@ -135,6 +136,10 @@ export function composeMember(
     ...(workers === undefined ? [] : [workers.component((ended) => bury(ended, standing, placement))]),
   ]
 }
+
+/** How many nodes are to vote in a log. */
+const votesOf = (log: number, engine: EngineService | undefined, replicas: ReplicaCounts): number =>
+  engine?.partitions.replicasOf(log) ?? replicas.ofLog(engine?.describe(log) ?? {})
 
 /** What the logs know of their replicas. */
 const holdingsOf = (service: MetaService, engine: EngineService | undefined): ReplicaHoldings => ({

@@ -65,7 +65,7 @@ export function composeMessaging(
   const kafka = composeKafka(config, {
     ports: { ...ports, logger: ports.logger.scope('kafka') },
     shared: broker.shared,
-    partitions: undefined as never,
+    partitions: engine.partitions,
     kv: meta.kv,
     tables: meta.tables,
     nodes,

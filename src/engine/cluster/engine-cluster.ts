@@ -10,6 +10,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import type { LogDirectory, LogReplication } from '#contract/client/log-catalogue'
+import type { LogPlace } from '#contract/client/partition-client'
 import type { RpcClient, RpcServer } from '#contract/client/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers } from '#raft'
@@ -34,6 +35,8 @@ export interface EngineClusterOptions {
   readonly directory: LogDirectory
   /** How many nodes are to vote on what is published to a topic. */
   readonly replicas: { ofTopic(topic: string): number }
+  /** Whether all members know partitions, and the packed records in them. */
+  readonly knowsPartitions: () => boolean
 }
 
 /** The logs of this node, for those who reach them through the cluster. */
@@ -49,6 +52,8 @@ const RETAINED_MS_MAX = 10_000
 const RETRY_MS = 50
 /** Whoever wants a message that is not here yet waits so long, and is better off at another node then. */
 const REACH_MS_MAX = 5_000
+/** A reader that must know all that was committed waits so long for leaders. */
+const CAUGHT_UP_MS_MAX = 3_000
 /** Nodes that have joined or left are noticed this often. */
 const LOOK_MS = 1_000
 
@@ -61,6 +66,7 @@ export class EngineCluster {
   readonly #replicas: Replicas
   /** The catalogue of logs has a replica here, as they have. */
   readonly #catalogue: Replicas
+  readonly #groups = new Map<LogId, ReplicaGroup>()
   readonly #lanes: AppendLanes
   readonly #logs: LogsHere
   readonly #passing: Passing
@@ -100,21 +106,23 @@ export class EngineCluster {
 
   add(log: LogId, group: ReplicaGroup): void {
     this.#replicas.add(log, group)
+    this.#groups.set(log, group)
   }
 
   /** The log is gone. */
   remove(log: LogId): void {
     this.#replicas.remove(log)
+    this.#groups.delete(log)
     this.#lanes.remove(log)
   }
 
-  /** Where a new log is to be. Nodes that answer vote before those that do not, and another one stands first for election each time. */
-  replicate(replicas: number): LogReplication {
+  /** Where a new log is to be. Nodes that answer vote before those that do not, and another one stands first for election each time; with `isLedHere` this node does, if it can. */
+  replicate(replicas: number, isLedHere = false): LogReplication {
     const { node, members } = this.#options
     const { voters, learners } = members()
     const ascending = [...voters].sort((a, b) => a - b)
     const able = ascending.filter((voter) => voter === node || this.#passing.answers(voter))
-    const first = able.length === 0 ? 0 : this.#placed++ % able.length
+    const first = isLedHere && able.includes(node) ? able.indexOf(node) : this.#placed++ % Math.max(1, able.length)
     const inTurn = [...able.slice(first), ...able.slice(0, first), ...ascending.filter((voter) => !able.includes(voter))]
     return { replicas, voters: inTurn.slice(0, replicas), learners: [...inTurn.slice(replicas), ...learners] }
   }
@@ -128,6 +136,20 @@ export class EngineCluster {
 
   has(log: LogId): boolean {
     return this.#replicas.has(log)
+  }
+
+  placeOf(log: LogId): LogPlace {
+    const group = must(this.#groups.get(log), 'only logs with replicas have a place in the cluster')
+    return { leader: group.leader === NOBODY ? undefined : group.leader, replicas: group.status().conf.voters }
+  }
+
+  /** Throws notReady while a member runs a program that would stop at the first packed record. */
+  requirePartitions(): void {
+    if (this.#options.knowsPartitions()) return
+    throw new PlatformError(
+      ERROR_CODES.notReady,
+      'no partition can be created before all members of the cluster run a version that knows partitions; upgrade the nodes that are behind',
+    )
   }
 
   /** Stored logs that nobody leads: what is published there waits. */
@@ -176,6 +198,17 @@ export class EngineCluster {
   /** Resolves when the replicas here have all that was committed at the time of the call, but for logs that have no leader at the moment. */
   async catchUp(logs: readonly LogId[]): Promise<void> {
     await this.#replicas.catchUp(logs)
+  }
+
+  /** Resolves when this node knows all logs that there were at the call, and has all that was committed to `logs`. Rejects with notReady when leaders do not answer. */
+  async requireCaughtUp(logs: readonly LogId[]): Promise<void> {
+    const giveUpAtMs = this.#clock.monotonic() + CAUGHT_UP_MS_MAX
+    const insist = async (replicas: Replicas, asked: readonly LogId[], nameOf: (log: LogId) => string): Promise<void> => {
+      for (let behind = await replicas.catchUp(asked); behind[0] !== undefined; behind = await replicas.catchUp(behind))
+        if (this.#clock.monotonic() >= giveUpAtMs)
+          throw new PlatformError(ERROR_CODES.notReady, `this node does not reach a leader of ${nameOf(behind[0])}; try again`)
+    }
+    await Promise.all([insist(this.#catalogue, [CATALOGUE], () => 'the metadata'), insist(this.#replicas, logs, (log) => `log ${log}`)])
   }
 
   /**

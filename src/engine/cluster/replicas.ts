@@ -13,6 +13,7 @@ export interface ReplicaGroup extends Proposer {
   readonly leader: NodeId
   /** Resolves when this replica has applied all that was committed at the time of the call. */
   readIndex(): Promise<void>
+  status(): ReturnType<Proposer['status']> & { readonly conf: { readonly voters: readonly NodeId[] } }
 }
 
 /** A log that has no leader for so long holds up no subscriber: what is published there from then on is delivered all the same. */

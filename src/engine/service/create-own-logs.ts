@@ -1,16 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts together what has to do with logs that come and go while the engine runs: those who look after logs, and the shared groups, are told of each.
-import type { EngineClient, LogId } from '#contract/client/engine-client'
+import { must } from '#base/assert'
+import type { EngineClient, StorageType } from '#contract/client/engine-client'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import type { ShareTable } from '../interest/share-table.ts'
-import type { Clearing } from '../log/clearing.ts'
 import type { SegmentStore } from '../log/segment-retention.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { clearingsOf } from './create-room-keeper.ts'
 import type { EngineMeta } from './engine-options.ts'
 import { IndependentLogs, type IndependentLogsPorts } from './independent-logs.ts'
 import type { LogTable } from './log-table.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import type { LogGrowth } from './partition/log-growth.ts'
+import type { PartitionCare } from './partition/partition-care.ts'
 import { ReplicatedLogs } from './replicated-logs.ts'
 import type { RetentionPlan } from './retention-plan.ts'
 import type { RoomKeeper } from './room-keeper.ts'
@@ -20,13 +24,15 @@ export interface LogCarers {
   readonly create: LogCare['create']
   readonly upkeep: Upkeep
   readonly retention: RetentionPlan
+  readonly partitions: PartitionCare
+  readonly growth: LogGrowth
   readonly shares: ShareTable
   readonly shareLog: (machine: StripeMachine) => ShareLog
   /** Undefined when nobody looks after the disk. */
   readonly room: RoomKeeper | undefined
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
-  readonly clearingsOf: (machines: readonly StripeMachine[]) => ReadonlyMap<LogId, Clearing>
+  readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
 
 export interface OwnLogsParts {
@@ -41,27 +47,38 @@ export interface OwnLogsParts {
 
 export function createOwnLogs(ports: IndependentLogsPorts, parts: OwnLogsParts, carers: LogCarers): OwnLogs {
   const { meta, groups, table, cluster, countMax, append } = parts
-  const care = createLogCare(carers)
+  const care = createLogCare(table, carers)
   if (cluster === undefined) return new IndependentLogs(ports, meta, groups, table, care, countMax)
   return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, groups, table, care)
 }
 
-const createLogCare = ({ create, upkeep, retention, shares, shareLog, room, segments: sharedFiles, clearingsOf }: LogCarers): LogCare => ({
-  create,
-  begins: ({ machine }, topic) => shares.include(shareLog(machine), topic),
-  opened: ({ machine }, topic, segments) => {
-    const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)
-    if (topic !== undefined) upkeep.add(machine, retention.add(machine, topic, segments))
-    else {
-      retention.addStripe(machine)
-      upkeep.add(machine)
-    }
-    if (machine.stored !== undefined) room?.add({ clearings: clearingsOf([machine]), ...(files && { segments: files }) })
-  },
-  closed: async ({ machine }) => {
-    shares.exclude(machine.log)
-    retention.remove(machine.log)
-    room?.remove(machine.log)
-    await upkeep.remove(machine)
-  },
-})
+function createLogCare(table: LogTable, carers: LogCarers): LogCare {
+  const { create, upkeep, retention, partitions, growth, shares, shareLog, room, segments: sharedFiles, metricsOf } = carers
+  return {
+    create,
+    begins: ({ machine }) => shares.include(shareLog(machine), table.describe(machine.log)?.topic),
+    opened: (stripe, segments) => {
+      const { machine } = stripe
+      const { topic, partition } = must(table.describe(machine.log), 'a log that is opened is in the table')
+      if (partition !== undefined) {
+        if (segments !== undefined) upkeep.add(machine, partitions.add(stripe, partition, segments))
+        return
+      }
+      const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)
+      if (topic !== undefined) upkeep.add(machine, retention.add(machine, topic, segments))
+      else {
+        retention.addStripe(machine)
+        upkeep.add(machine)
+      }
+      if (machine.stored !== undefined) room?.add({ clearings: clearingsOf([machine], metricsOf), ...(files && { segments: files }) })
+    },
+    closed: async ({ machine }) => {
+      shares.exclude(machine.log)
+      retention.remove(machine.log)
+      partitions.remove(machine.log)
+      room?.remove(machine.log)
+      if (machine.storage !== 'memory') growth.tell(machine.log)
+      await upkeep.remove(machine)
+    },
+  }
+}

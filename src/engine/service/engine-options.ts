@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What an engine is given when it is composed.
+import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogDescription } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -10,6 +11,7 @@ import type { PlaceLog } from './replica-care.ts'
 import type { RoomOptions } from './room-keeper.ts'
 
 export interface EngineOptions {
+  readonly node: NodeId
   /** Logs of each storage type. */
   readonly stripes: number
   /** Bound of what the memory logs keep, over all of them. */

@@ -32,10 +32,8 @@ import type { ReplicaGroup } from '../cluster/replicas.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append.ts'
-import { Clearing } from '../log/clearing.ts'
 import type { EntryReader } from '../log/entry-batches.ts'
 import type { Holding } from '../log/holding-table.ts'
-import { keysOfLog } from '../log/key-layout.ts'
 import type { ScrubbedPlaces } from '../log/scrubber.ts'
 import type { SegmentStore } from '../log/segment-retention.ts'
 import { Stripe } from '../log/stripe.ts'
@@ -44,15 +42,19 @@ import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { TopicLimits } from '../log/topic-retention.ts'
 import { AppendGate } from './append-gate.ts'
 import { createOwnLogs } from './create-own-logs.ts'
+import { createRoomKeeper } from './create-room-keeper.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
 import { LogReader, requireLed } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
-import type { LogGroups, OwnLogs } from './own-logs.ts'
+import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { LogGrowth } from './partition/log-growth.ts'
+import { PartitionCare } from './partition/partition-care.ts'
+import { Partitions } from './partition/partitions.ts'
 import { PublisherSequences } from './publisher-sequences.ts'
 import { ReplicaCare } from './replica-care.ts'
 import { RetentionPlan } from './retention-plan.ts'
-import { RoomKeeper, type RoomOptions } from './room-keeper.ts'
+import type { RoomKeeper, RoomOptions } from './room-keeper.ts'
 import { type LogReport, reportLog } from './storage-report.ts'
 import { createStripeShares } from './stripe-shares.ts'
 import { TopicList } from './topic-list.ts'
@@ -65,6 +67,9 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #feed = new TailFeed()
   readonly #table: LogTable
   readonly topics: TopicList
+  readonly partitions: Partitions
+  readonly #partitionCare: PartitionCare
+  readonly #growth = new LogGrowth()
   readonly #independent: OwnLogs
   readonly #retention: RetentionPlan
   readonly #upkeep: Upkeep
@@ -101,10 +106,12 @@ export class EngineService implements EngineClient, ShareClient, Component {
         this.#cluster?.passOn(log, batch)
       },
     }
-    const listenerOf = (storage: StorageType): CommitListener => (storage === 'memory' && cluster !== undefined ? inMemory : this.#feed)
+    const stored = this.#growth.after(this.#feed)
+    const listenerOf = (storage: StorageType): CommitListener => (storage !== 'memory' ? stored : cluster ? inMemory : this.#feed)
     const shares = createStripeShares({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
+    this.#partitionCare = new PartitionCare(metricsOf('segment'))
     const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
     this.#table = new LogTable(options.stripes, create)
     this.topics = new TopicList(this.#table, (storage, topic) => this.removeTopic(storage, topic))
@@ -114,32 +121,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const machines = this.#table.all.map(({ machine }) => machine)
     const rounds = this.#retention.rounds(machines, segments)
     this.#upkeep = new Upkeep(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_PLACES)
-    this.#room = options.room && this.#keepRoom(options.room, logger, machines, segments)
+    this.#room = options.room && this.#keepRoom(options.room, logger, segments)
     this.#cluster = cluster && this.#joinCluster(cluster)
     this.#reader = new LogReader(this.#table, this.#upkeep, () => this.#cluster, true)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaCare({ ...ports, logger }, this.#table, this.#cluster.reads, options.placeLog)
-    this.#independent = createOwnLogs(
-      { ...ports, logger, refused: createRefusalCounter(ports.metrics) },
-      {
-        meta,
-        groups,
-        table: this.#table,
-        cluster: this.#cluster,
-        countMax: options.independentLogsMax,
-        append: (log, batch, done) => this.append(log, batch, done),
-      },
-      {
-        create,
-        upkeep: this.#upkeep,
-        retention: this.#retention,
-        shares: this.#feed.shares,
-        shareLog: (machine) => this.#shareLog(machine),
-        room: this.#room,
-        segments,
-        clearingsOf: (machines) => this.#clearingsOf(machines),
-      },
-    )
+    this.#independent = this.#createOwnLogs(meta, groups, segments, create)
+    const parts = { table: this.#table, logs: this.#independent, cluster: this.#cluster, growth: this.#growth, care: this.#partitionCare }
+    this.partitions = new Partitions({ ...parts, node: options.node })
     this.#sequences = new PublisherSequences({
       get: (log) => this.#table.get(log),
       asked: () => this.#asked(),
@@ -230,7 +219,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
     return kept.map(({ machine }) => {
       const description = must(this.#table.describe(machine.log), 'a log of the table has a description')
-      return reportLog(description, machine, this.#upkeep, this.#retention.limitsOf(machine))
+      const { maxAgeMs, maxBytes } = this.#partitionCare.retentionOf(machine.log)?.limits ?? this.#retention.limitsOf(machine)
+      return reportLog(description, machine, this.#upkeep, { maxAgeMs, maxBytes })
     })
   }
 
@@ -428,30 +418,40 @@ export class EngineService implements EngineClient, ShareClient, Component {
     })
   }
 
-  #keepRoom(options: RoomOptions, logger: Logger, machines: readonly StripeMachine[], segments: SegmentStore): RoomKeeper {
-    const { kv, clock } = this.#ports
-    const keeper = new RoomKeeper(options, {
-      clock,
-      logger,
-      alone: (work) => this.#upkeep.alone(work),
-      ends: () => new Map(this.#serving().map(({ machine }) => [machine.log, machine.end])),
+  #createOwnLogs(meta: EngineMeta, groups: LogGroups, segments: SegmentStore, create: LogCare['create']): OwnLogs {
+    const { logger, metrics } = this.#ports
+    const append: EngineClient['append'] = (log, batch, done) => this.append(log, batch, done)
+    return createOwnLogs(
+      { ...this.#ports, logger: logger.scope('engine'), refused: createRefusalCounter(metrics) },
+      { meta, groups, table: this.#table, cluster: this.#cluster, countMax: this.#options.independentLogsMax, append },
+      {
+        create,
+        upkeep: this.#upkeep,
+        retention: this.#retention,
+        partitions: this.#partitionCare,
+        growth: this.#growth,
+        shares: this.#feed.shares,
+        shareLog: (machine) => this.#shareLog(machine),
+        room: this.#room,
+        segments,
+        metricsOf: this.#metricsOf,
+      },
+    )
+  }
+
+  #keepRoom(options: RoomOptions, logger: Logger, segments: SegmentStore): RoomKeeper {
+    return createRoomKeeper({ ...this.#ports, logger }, options, {
+      table: this.#table,
+      upkeep: this.#upkeep,
+      segments,
+      metricsOf: this.#metricsOf,
       claims: (sink) => {
         this.#feed.shares.tellClaims(sink)
         return this.#readers(sink)
       },
-      tableBytes: () => kv.tableBytes?.() ?? 0,
-      compact: async (log) => kv.compact?.(keysOfLog(log)),
       shut: () => this.#gate.shut(),
       open: () => this.#openGate(),
     })
-    const ofType = (type: StorageType): readonly StripeMachine[] => machines.filter(({ storage }) => storage === type)
-    keeper.add({ clearings: this.#clearingsOf(ofType('segment')), segments })
-    keeper.add({ clearings: this.#clearingsOf(ofType('rocksdb')) })
-    return keeper
-  }
-
-  #clearingsOf(machines: readonly StripeMachine[]): ReadonlyMap<LogId, Clearing> {
-    return new Map(machines.map((machine) => [machine.log, new Clearing(machine, this.#metricsOf(machine.storage))]))
   }
 
   #openGate(): void {

@@ -7,13 +7,14 @@ import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
-import type { LogId, StorageType } from '#contract/client/engine-client'
+import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { CataloguedLog } from '#contract/client/log-catalogue'
 import type { MetaClient } from '#contract/client/meta-client'
 import { removeStoredLog, storedLogs } from '../log/log-removal.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { LogTable } from './log-table.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { nameOfPartition } from './partition/partition-name.ts'
 
 export interface IndependentLogsPorts {
   readonly kv: Kv
@@ -92,7 +93,7 @@ export class IndependentLogs implements OwnLogs {
   obtain(storage: StorageType, topic: string): LogId | undefined {
     const own = this.#table.named(storage, topic)?.machine.log
     if (own !== undefined || this.#stopping) return own
-    if (this.#logs.size >= this.#countMax) {
+    if (this.#logs.size - this.#table.partitionCount >= this.#countMax) {
       this.#tellFull()
       return undefined
     }
@@ -105,16 +106,31 @@ export class IndependentLogs implements OwnLogs {
     return this.#table.sharedOf(storage, topic).machine.log
   }
 
+  async createPartition(partition: PartitionName): Promise<LogId> {
+    const name = nameOfPartition(partition)
+    if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `no log is made for ${partition.topic}: this node is stopping`)
+    const log =
+      this.#logs.get(this.#table.partitionOf(partition) ?? -1) ??
+      this.#add({ id: this.#nextId++, storage: 'segment', topic: name, createdAtMs: this.#ports.clock.realtime() })
+    if (log.stripe.isHeld) this.#begin(log)
+    await log.work
+    if (log.stripe.isHeld || !this.#logs.has(log.entry.id))
+      throw new PlatformError(ERROR_CODES.notReady, `partition ${partition.index} of ${partition.topic} has no log yet; try again`)
+    return log.entry.id
+  }
+
+  replicasOf(): undefined {}
+
   /** Each log has its number at once. */
   wait(): boolean {
     return false
   }
 
-  async remove(storage: StorageType, topic: string): Promise<boolean> {
-    const log = this.#logs.get(this.#table.named(storage, topic)?.machine.log ?? -1)
+  async remove(storage: StorageType, name: string): Promise<boolean> {
+    const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
     if (log === undefined) return false
     while (log.work !== undefined) await log.work
-    if (this.#table.named(storage, topic) !== log.stripe) return true
+    if (this.#table.named(storage, name) !== log.stripe) return true
     await this.#track(log, this.#remove(log))
     return true
   }
@@ -177,8 +193,8 @@ export class IndependentLogs implements OwnLogs {
     const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine)
     stripe.connect(proposer, entries)
     await leading
-    this.#care.opened(stripe, entry.topic, segments)
-    this.#care.begins(stripe, entry.topic)
+    this.#care.opened(stripe, segments)
+    this.#care.begins(stripe)
     stripe.serve()
   }
 
@@ -243,7 +259,7 @@ export class IndependentLogs implements OwnLogs {
     if (this.#toldFull) return
     this.#toldFull = true
     this.#ports.logger.log('warn', 'there are as many independent logs as engine.independent_logs_max allows: further topics share a log', {
-      logs: this.#logs.size,
+      logs: this.#logs.size - this.#table.partitionCount,
     })
   }
 }

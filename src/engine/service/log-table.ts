@@ -1,11 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which logs there are: the stripes, as many of each storage type as ever, those that come later in a cluster, and the logs that belong to one topic, which come and go.
+// Which logs there are: the stripes, as many of each storage type as ever, those that come later in a cluster, and the logs that belong to one topic or are partitions of one, which come and go.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/crc32c'
 import { hasWildcard, matches } from '#base/topic-filter'
-import { type LogDescription, type LogId, type Position, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
+import {
+  type LogDescription,
+  type LogId,
+  type PartitionName,
+  type Position,
+  PROVISIONAL_LOGS,
+  type StorageType,
+} from '#contract/client/engine-client'
 import type { Stripe } from '../log/stripe.ts'
 import { nameOfStripe, stripeNamed } from './late-stripe.ts'
+import { nameOfPartition, partitionNamed } from './partition/partition-name.ts'
 
 /** Stripes are numbered type by type in this order, which is never changed: sessions keep the numbers. */
 export const STORAGE_TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies readonly StorageType[]
@@ -19,7 +27,7 @@ const GONE_MAX = 65_536
 interface Place {
   readonly stripe: Stripe
   readonly description: LogDescription
-  /** In the catalogue, of a log that is in it: its topic, or what a late stripe is called. */
+  /** In the catalogue, of a log that is in it: its topic, or what a late stripe or a partition is called. */
   readonly name?: string
 }
 
@@ -33,6 +41,9 @@ export class LogTable {
   readonly #aliases = new Map<LogId, LogId>()
   /** Those of the catalogue. */
   readonly #byName: Readonly<Record<StorageType, Map<string, Place>>> = { rocksdb: new Map(), memory: new Map(), segment: new Map() }
+  /** The logs that are partitions, by topic. A topic that was removed and made anew may have old ones among them for a moment. */
+  readonly #partitions = new Map<string, Set<Stripe>>()
+  #partitionCount = 0
   /** The numbers of replicas for which there are late stripes. */
   readonly #lateReplicas = new Set<number>()
   /** A topic with its tenant, to be hashed. */
@@ -61,7 +72,19 @@ export class LogTable {
   independentCount(storage: StorageType): number {
     let count = 0
     for (const { description } of this.#byName[storage].values()) if (description.model === 'independent') count++
-    return count
+    return storage === 'segment' ? count - this.#partitionCount : count
+  }
+
+  get partitionCount(): number {
+    return this.#partitionCount
+  }
+
+  partitionOf(partition: PartitionName): LogId | undefined {
+    return this.#byName.segment.get(nameOfPartition(partition))?.description.id
+  }
+
+  hasPartitions(topic: string): boolean {
+    return this.#partitions.has(topic)
   }
 
   /** All logs, by id. */
@@ -116,20 +139,25 @@ export class LogTable {
   /** The logs in which a matching topic can be. */
   concerned(filter: string): readonly Stripe[] {
     if (hasWildcard(filter)) return this.all.filter(({ machine }) => this.#mayHold(machine.log, filter))
-    return STORAGE_TYPES.flatMap((storage) => {
+    const logs = STORAGE_TYPES.flatMap((storage) => {
       const own = this.named(storage, filter)
       const shared = this.stripesOf(storage, filter)
       return own === undefined ? shared : [...shared, own]
     })
+    const partitions = this.#partitions.get(filter)
+    return partitions === undefined ? logs : [...logs, ...partitions]
   }
 
   /** `name`: in the catalogue. */
   add(stripe: Stripe, name: string): void {
     const { log: id, storage } = stripe.machine
     assert(!this.#places.has(id) && !this.#byName[storage].has(name), 'a log is new, and the only one of its name and type')
-    const replicas = stripeNamed(name)?.replicas
-    const description: LogDescription =
-      replicas === undefined ? { id, storage, model: 'independent', topic: name } : { id, storage, model: 'shared', replicas }
+    const description = describeNamed(id, storage, name)
+    const { replicas, partition } = description
+    if (partition !== undefined) {
+      this.#partitions.set(partition.topic, (this.#partitions.get(partition.topic) ?? new Set()).add(stripe))
+      this.#partitionCount++
+    }
     if (replicas !== undefined) this.#lateReplicas.add(replicas)
     const place: Place = { stripe, description, name }
     this.#places.set(id, place)
@@ -143,11 +171,19 @@ export class LogTable {
   }
 
   remove(log: LogId): void {
-    const { description, name } = must(this.#placeOf(log), 'only a log that is there is removed')
+    const { stripe, description, name } = must(this.#placeOf(log), 'only a log that is there is removed')
+    if (description.partition !== undefined) this.#removePartition(description.partition.topic, stripe)
     this.#byName[description.storage].delete(must(name, 'the stripes of the beginning are there for good'))
     this.#remember(log)
     this.#places.delete(log)
     this.#changed()
+  }
+
+  #removePartition(topic: string, stripe: Stripe): void {
+    const partitions = must(this.#partitions.get(topic), 'a partition is known by its topic')
+    partitions.delete(stripe)
+    if (partitions.size === 0) this.#partitions.delete(topic)
+    this.#partitionCount--
   }
 
   #remember(log: LogId): void {
@@ -181,4 +217,12 @@ export class LogTable {
     this.#all = undefined
     this.#descriptions = undefined
   }
+}
+
+/** `name`: in the catalogue. */
+function describeNamed(id: LogId, storage: StorageType, name: string): LogDescription {
+  const replicas = stripeNamed(name)?.replicas
+  if (replicas !== undefined) return { id, storage, model: 'shared', replicas }
+  const partition = partitionNamed(name)
+  return { id, storage, model: 'independent', topic: partition?.topic ?? name, ...(partition && { partition }) }
 }

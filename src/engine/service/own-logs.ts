@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that come and go, as the engine uses them: those that belong to one topic each, and stripes that come later. A node on its own has `IndependentLogs`, one of several
+// The logs that come and go, as the engine uses them: those that belong to one topic each, partitions, and stripes that come later. A node on its own has `IndependentLogs`, one of several
 // `ReplicatedLogs`.
-import type { AppendOutcome, LogId, StorageType } from '#contract/client/engine-client'
+import type { AppendOutcome, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers, StateMachine } from '#raft'
 import type { ReplicaGroup } from '../cluster/replicas.ts'
@@ -19,10 +19,14 @@ export interface OwnLogs {
   obtain(storage: StorageType, topic: string): LogId | undefined
   /** The stripe for a topic. One that is not there yet is created. */
   share(storage: StorageType, topic: string): LogId
+  /** The log of a partition, which is created when there is none, however many logs there are. One call at a time for each. Rejects with a code that may be retried. */
+  createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId>
+  /** How many nodes were to vote in a log when it was created. Undefined for one that was created while its node was alone. */
+  replicasOf(log: LogId): number | undefined
   /** Takes a batch for a log that has a provisional number and is not there yet. False when it is none of these. */
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean
-  /** Removes the log of a topic with all that is in it; what is appended meanwhile is rejected. False when the topic has none. */
-  remove(storage: StorageType, topic: string): Promise<boolean>
+  /** Removes the log of that name in the catalogue with all that is in it; what is appended meanwhile is rejected. False when there is none. */
+  remove(storage: StorageType, name: string): Promise<boolean>
   /** Logs there are stay, however many. */
   setCountMax(countMax: number): void
   /** Logs that could not be created, and wait to be tried again. */
@@ -58,13 +62,13 @@ export interface OpenedGroup {
   readonly leading: Promise<void>
 }
 
-/** What is done for each log beside its creation. `topic`: that it belongs to; undefined for a stripe. */
+/** What is done for each log beside its creation. */
 export interface LogCare {
   create(log: LogId, storage: StorageType): Stripe
   /** Batches will be committed to it: shared groups get them from its beginning. */
-  begins(stripe: Stripe, topic: string | undefined): void
+  begins(stripe: Stripe): void
   /** It is as it was left. `segments`: files that it has for itself. */
-  opened(stripe: Stripe, topic: string | undefined, segments: SegmentStore | undefined): void
+  opened(stripe: Stripe, segments: SegmentStore | undefined): void
   /** It is being removed: nothing of it may be under way when this resolves. */
   closed(stripe: Stripe): Promise<void>
 }

@@ -2,9 +2,9 @@
 // The logs that come and go on a node of a cluster: those that belong to one topic each, and the stripes of topics with another number of replicas than usual. The catalogue in the
 // metadata says which there are, and every node has a replica of each: whoever publishes to a topic without its log enters one there, and all nodes begin it when their own replica of the metadata tells them, the one that asked included. Data goes only when the log
 // is struck out (R50).
-import { isPlatformError, messageOf } from '#base/error'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type AppendOutcome, type LogId, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
+import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import type { CataloguedLog, LogDirectory, LogFollower } from '#contract/client/log-catalogue'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
@@ -15,11 +15,12 @@ import type { IndependentLogsPorts } from './independent-logs.ts'
 import { stripeNamed } from './late-stripe.ts'
 import type { LogTable } from './log-table.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { nameOfPartition } from './partition/partition-name.ts'
 import { STRIPE_REPLICAS } from './replica-counts.ts'
 
 export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
-  readonly cluster: Pick<EngineCluster, 'add' | 'remove' | 'replicate' | 'inherited' | 'replicasOf'>
+  readonly cluster: Pick<EngineCluster, 'add' | 'remove' | 'replicate' | 'inherited' | 'replicasOf' | 'requirePartitions'>
   readonly countMax: number
   /** Takes what has waited for a log. */
   readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
@@ -103,7 +104,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     if (storage === 'memory') return undefined
     const known = this.#knownAs(storage, topic)
     if (known !== undefined || this.#isStopping) return known
-    if (this.#logs.size + this.#wanted.size >= this.#countMax) {
+    if (this.#logs.size - this.#table.partitionCount + this.#wanted.size >= this.#countMax) {
       this.#tellFull()
       return undefined
     }
@@ -118,6 +119,31 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     return this.#knownAs(storage, name) ?? (this.#isStopping ? usual : this.#want(storage, name))
   }
 
+  async createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
+    const { directory, cluster } = this.#options
+    const { topic, index } = partition
+    if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, `no log is made for ${topic}: this node is stopping`)
+    if (this.#table.partitionOf(partition) === undefined) {
+      cluster.requirePartitions()
+      await directory.enter({
+        firstId: this.#table.firstIndependent,
+        storage: 'segment',
+        topic: nameOfPartition(partition),
+        createdAtMs: this.#ports.clock.realtime(),
+        replication: cluster.replicate(replicas ?? cluster.replicasOf(topic), true),
+      })
+    }
+    const log = this.#logs.get(this.#table.partitionOf(partition) ?? -1)
+    await log?.work
+    if (log === undefined || log.isGone)
+      throw new PlatformError(ERROR_CODES.notReady, `partition ${index} of ${topic} has no log yet; try again`)
+    return log.entry.id
+  }
+
+  replicasOf(log: LogId): number | undefined {
+    return this.#logs.get(log)?.entry.replication?.replicas
+  }
+
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
     const wanted = this.#wantedById.get(log)
     if (wanted === undefined) return false
@@ -127,8 +153,8 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     return true
   }
 
-  async remove(storage: StorageType, topic: string): Promise<boolean> {
-    const log = this.#logs.get(this.#table.named(storage, topic)?.machine.log ?? -1)
+  async remove(storage: StorageType, name: string): Promise<boolean> {
+    const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
     if (log === undefined) return false
     await this.#options.directory.strike(log.entry)
     await log.work
@@ -173,17 +199,16 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   #begin(entry: CataloguedLog): void {
     const { id, storage, topic: name, replication } = entry
     const isStripe = stripeNamed(name) !== undefined
-    const topic = isStripe ? undefined : name
     const stripe = this.#care.create(id, storage)
     const members = replication ?? this.#options.cluster.inherited()
     const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, { members, isStripe })
     stripe.connect(proposer, entries, true)
     if (replica !== undefined) this.#options.cluster.add(id, replica)
     this.#table.add(stripe, name)
-    this.#care.begins(stripe, topic)
+    this.#care.begins(stripe)
     const log: ReplicatedLog = { stripe, entry, work: Promise.resolve(), isGone: false }
     this.#logs.set(id, log)
-    log.work = this.#track(leading.then(() => void (log.isGone || this.#care.opened(stripe, topic, segments))))
+    log.work = this.#track(leading.then(() => void (log.isGone || this.#care.opened(stripe, segments))))
     this.#serve(entry)
   }
 
@@ -254,7 +279,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     if (this.#toldFull) return
     this.#toldFull = true
     this.#ports.logger.log('warn', 'there are as many independent logs as engine.independent_logs_max allows: further topics share a log', {
-      logs: this.#logs.size,
+      logs: this.#logs.size - this.#table.partitionCount,
     })
   }
 }

@@ -152,6 +152,7 @@ export class EngineNode {
     this.engine = new EngineService(
       { kv: this.kv, clock: this.clock, logger, metrics, crash, probe },
       {
+        node: 1,
         stripes: options.stripes ?? 1,
         memoryBytes: options.memoryBytes ?? 1 << 20,
         tailBytes: options.tailBytes ?? 1 << 20,

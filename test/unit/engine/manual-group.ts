@@ -39,8 +39,8 @@ export class ManualGroup implements Proposer {
 
   async readIndex(): Promise<void> {}
 
-  status(): { readonly commit: number; readonly applied: number } {
-    return this.progress
+  status(): { readonly commit: number; readonly applied: number; readonly conf: { readonly voters: readonly number[] } } {
+    return { ...this.progress, conf: { voters: [1] } }
   }
 
   get waitingCount(): number {

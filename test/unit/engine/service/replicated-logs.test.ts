@@ -58,6 +58,7 @@ const startNode = (
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
       directory,
       replicas,
+      knowsPartitions: () => true,
     },
   })
 
