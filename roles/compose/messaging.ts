@@ -51,6 +51,7 @@ export function composeMessaging(
     // Before the broker, which places its topics anew.
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
+    (topics) => kafka.setTopics(topics),
   ])
   meta.topicSettings.demand((table) => broker.problemOf(table))
   const connectors = new Connectors(ports, config, {
@@ -59,7 +60,7 @@ export function composeMessaging(
     tables: meta.tables,
     standing: cluster?.side.standing,
     properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },
-    storeWhole: (filters) => broker.storeWhole(filters),
+    storeWhole: (filters) => broker.shared.router.storeWhole('connectors', filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })
   const kafka = composeKafka(config, {

@@ -27,6 +27,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
 /** Inside each list. */
 export const checkLists = (config: Config): readonly Conflict[] => [
   ...checkTopics(config),
+  ...checkViews(config),
   ...checkSecurity(config),
   ...checkSources(config),
   ...checkMessages(config),
@@ -61,6 +62,12 @@ function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean):
 }
 
 /** The first match decides, so a second table of the same filter would never have an effect. */
+const checkViews = ({ kafka }: Config): readonly Conflict[] =>
+  repetitionsOf(kafka.topic.map(({ name }) => name)).map(({ index, first }) => ({
+    path: `${rowPath('kafka.topic', index)}.name`,
+    expected: `a name that ${rowPath('kafka.topic', first)} does not have already`,
+  }))
+
 const checkTopics = ({ topic }: Config): readonly Conflict[] =>
   repetitionsOf(topic.map(({ filter }) => filter)).map(({ index, first }) => ({
     path: `${rowPath('topic', index)}.filter`,

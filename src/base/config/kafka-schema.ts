@@ -33,6 +33,13 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
   // Topics.
   autoCreateTopics: boolean({ default: true, reload: true, text: 'Whether a topic is created when a client asks for it and allows that.' }),
   defaultPartitions: integer({ default: 1, min: 1, max: 1000, reload: true, text: 'Partitions of a topic whose creator names no number.' }),
+  partitionsMax: integer({
+    default: 4096,
+    min: 1,
+    max: 16_384,
+    reload: true,
+    text: 'Partitions of all topics in the cluster, views not counted. One that was produced to takes 50 to 100 KiB of memory and an open file on each node.',
+  }),
   batchBytesMax: size({
     default: '1025KiB',
     min: '1KiB',

@@ -15,6 +15,19 @@ export interface ClusterTable<Entry> {
   follow(follower: (changed: readonly string[]) => void): Promise<void>
 }
 
+/** For entries that depend on each other, or that programs change from several nodes at once: a change is made only to the very state on which it was decided. */
+export interface SerialTable<Entry> extends Pick<ClusterTable<Entry>, 'entries' | 'follow'> {
+  /** False while there are entries that this version can't read: then nothing follows from an entry being missing. */
+  readonly isComplete: boolean
+  /**
+   * Writes all of `changes` (undefined removes an entry) if nothing was changed since `entries` became what they are at the call. False, and nothing is written, if
+   * something was. Either way `entries` has the outcome when it resolves. Limits and rejections are those of a transaction of KvClient.
+   */
+  commit(changes: ReadonlyMap<string, Entry | undefined>): Promise<boolean>
+  /** Resolves when `entries` has all that was committed before the call. Rejects as reads of KvClient do. */
+  upToDate(deadlineMs: number): Promise<void>
+}
+
 /** Makes the tables of one node. */
 export interface ClusterTables {
   /**
@@ -22,4 +35,6 @@ export interface ClusterTables {
    * missing, and the log says so. Once for each name: whoever makes a table hands it on.
    */
   table<Entry>(name: string, read: (value: unknown) => Entry | undefined): ClusterTable<Entry>
+  /** As `table`. */
+  serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry>
 }

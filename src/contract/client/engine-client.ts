@@ -37,6 +37,8 @@ export interface LogDescription {
   readonly partition?: PartitionName
   /** Of a stripe that came later, for topics that are to have so many replicas. */
   readonly replicas?: number
+  /** Of a stripe that came later: its place among the stripes with as many replicas, from 0. */
+  readonly index?: number
 }
 
 /** 'appended' is given once the batch is committed: fsynced on a majority, and retained values stored. */

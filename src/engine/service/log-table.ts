@@ -221,8 +221,8 @@ export class LogTable {
 
 /** `name`: in the catalogue. */
 function describeNamed(id: LogId, storage: StorageType, name: string): LogDescription {
-  const replicas = stripeNamed(name)?.replicas
-  if (replicas !== undefined) return { id, storage, model: 'shared', replicas }
+  const stripe = stripeNamed(name)
+  if (stripe !== undefined) return { id, storage, model: 'shared', ...stripe }
   const partition = partitionNamed(name)
   return { id, storage, model: 'independent', topic: partition?.topic ?? name, ...(partition && { partition }) }
 }

@@ -52,7 +52,9 @@ export class ShardRouter {
   #shards = new Map<string, Shard>()
   #olderShards = new Map<string, Shard>()
   #topics: readonly TopicPolicy[]
-  #storedWhole: readonly string[] = []
+  /** Filters by their owner. */
+  readonly #storedWhole = new Map<string, readonly string[]>()
+  #wholeFilters: readonly string[] = []
   #version = 0
 
   /** Of several topic policies that match, the first one decides. */
@@ -74,10 +76,11 @@ export class ShardRouter {
     this.#version++
   }
 
-  /** Filters of topics whose messages are all stored durably, whatever their QoS and the settings: somebody reads them from the logs. */
-  storeWhole(filters: readonly string[]): void {
-    if (filters.join('\0') === this.#storedWhole.join('\0')) return
-    this.#storedWhole = filters
+  /** Filters of topics whose messages are all stored durably, whatever their QoS and the settings: `owner` reads them from the logs. They replace its earlier ones. */
+  storeWhole(owner: string, filters: readonly string[]): void {
+    if (filters.join('\0') === (this.#storedWhole.get(owner) ?? []).join('\0')) return
+    this.#storedWhole.set(owner, filters)
+    this.#wholeFilters = [...this.#storedWhole.values()].flat()
     this.#version++
   }
 
@@ -112,7 +115,7 @@ export class ShardRouter {
 
   policyOf(topic: string): TopicRules {
     const own = this.#ownOf(topic)
-    const isWhole = this.#storedWhole.some((filter) => matches(filter, topic))
+    const isWhole = this.#wholeFilters.some((filter) => matches(filter, topic))
     const storage = own?.storage ?? this.#cluster.storage
     return {
       storage: isWhole && storage === 'memory' ? 'segment' : storage,

@@ -2,12 +2,13 @@
 // Tables of the contract on the key-value store. This node keeps all entries of a table in memory, and follows it by a watch.
 //
 //   key := 'table/' table '/' name        value := JSON {"version": 1, "entry": …}
+//   head := 'table/' table '.'            without a value; of a serial table, where it is written with every change
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
-import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
+import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster-table'
+import type { KvAction, KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
 
 const VERSION = 1
 const RETRY_MS = 1_000
@@ -19,7 +20,7 @@ interface Waiter {
   readonly resolve: () => void
 }
 
-export class KvTable<Entry> implements ClusterTable<Entry> {
+export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   readonly entries = new Map<string, Entry>()
   readonly #name: string
   readonly #read: (value: unknown) => Entry | undefined
@@ -27,9 +28,13 @@ export class KvTable<Entry> implements ClusterTable<Entry> {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #prefix: string
+  readonly #head: Buffer
+  /** The head and all entries. */
   readonly #span: KvSpan
   /** Modification revision of each entry: a watch may tell again of what a page had already. */
   readonly #revisions = new Map<string, KvRevision>()
+  readonly #unreadable = new Set<string>()
+  #headRevision: KvRevision = 0
   readonly #followers: ((changed: readonly string[]) => void)[] = []
   /** Everything up to this revision is in `entries`. */
   #revision: KvRevision = 0
@@ -48,8 +53,33 @@ export class KvTable<Entry> implements ClusterTable<Entry> {
     this.#clock = clock
     this.#logger = logger
     this.#prefix = `table/${name}/`
-    // '0' is the character behind '/'.
-    this.#span = { gte: Buffer.from(this.#prefix), lt: Buffer.from(`table/${name}0`) }
+    // '.' is the character before '/', and '0' the one behind it.
+    this.#head = Buffer.from(`table/${name}.`)
+    this.#span = { gte: this.#head, lt: Buffer.from(`table/${name}0`) }
+  }
+
+  get isComplete(): boolean {
+    return this.#unreadable.size === 0
+  }
+
+  async commit(changes: ReadonlyMap<string, Entry | undefined>): Promise<boolean> {
+    const key = this.#head
+    const writes = [...changes].map(
+      ([name, entry]): KvAction =>
+        entry === undefined ? { kind: 'delete', key: this.#keyOf(name) } : { kind: 'put', key: this.#keyOf(name), value: encode(entry) },
+    )
+    const { succeeded, revision, results } = await this.#kv.transaction({
+      compares: [{ kind: 'revision', key, revision: this.#headRevision }],
+      success: [{ kind: 'put', key, value: Buffer.alloc(0) }, ...writes],
+      failure: [{ kind: 'get', key }],
+    })
+    const [found] = results
+    await this.#reached(found?.kind === 'get' ? (found.item?.modRevision ?? 0) : revision)
+    return succeeded
+  }
+
+  async upToDate(deadlineMs: number): Promise<void> {
+    await this.#reached((await this.#kv.get(this.#head, { deadlineMs })).item?.modRevision ?? 0)
   }
 
   async put(name: string, entry: Entry): Promise<void> {
@@ -136,13 +166,18 @@ export class KvTable<Entry> implements ClusterTable<Entry> {
 
   /** Reads everything. Returns the names that differ from what was known. */
   async #load(): Promise<readonly string[]> {
-    const missing = new Set(this.entries.keys())
+    const missing = new Set([...this.entries.keys(), ...this.#unreadable])
     const changed: string[] = []
     let first: KvRevision | undefined
+    let head: KvRevision = 0
     for (let gte = this.#span.gte; ; ) {
       const { revision, items, more } = await this.#kv.range({ gte, lt: this.#span.lt })
       first ??= revision
       for (const item of items) {
+        if (this.#isHead(item)) {
+          head = item.modRevision
+          continue
+        }
         const name = this.#nameOf(item)
         missing.delete(name)
         if (this.#set(name, item)) changed.push(name)
@@ -152,6 +187,7 @@ export class KvTable<Entry> implements ClusterTable<Entry> {
     }
     for (const name of missing) if (this.#delete(name)) changed.push(name)
     // Later pages may be of a later revision: the watch tells those changes again, which alters nothing.
+    this.#headRevision = head
     this.#release(first)
     return changed
   }
@@ -175,12 +211,18 @@ export class KvTable<Entry> implements ClusterTable<Entry> {
 
   #apply(message: Exclude<KvWatchMessage, { kind: 'compacted' }>): void {
     if (message.kind === 'events') {
+      if (message.events.some(({ item }) => this.#isHead(item))) this.#headRevision = message.revision
       const changed = message.events
+        .filter(({ item }) => !this.#isHead(item))
         .filter(({ kind, item }) => (kind === 'put' ? this.#set(this.#nameOf(item), item) : this.#deleteBefore(item)))
         .map(({ item }) => this.#nameOf(item))
       this.#tell(changed)
     }
     this.#release(message.revision)
+  }
+
+  #isHead({ key }: KvItem): boolean {
+    return key.equals(this.#head)
   }
 
   #nameOf({ key }: KvItem): string {
@@ -193,14 +235,18 @@ export class KvTable<Entry> implements ClusterTable<Entry> {
     const entry = this.#decode(value)
     if (entry === undefined) {
       this.#logger.log('error', 'an entry of a newer version, or that is none, has no effect', { table: this.#name, name })
-      return this.#delete(name)
+      const wasKnown = this.#delete(name)
+      this.#unreadable.add(name)
+      return wasKnown
     }
+    this.#unreadable.delete(name)
     this.#revisions.set(name, modRevision)
     this.entries.set(name, entry)
     return true
   }
 
   #delete(name: string): boolean {
+    this.#unreadable.delete(name)
     this.#revisions.delete(name)
     return this.entries.delete(name)
   }
@@ -239,6 +285,14 @@ export class KvTables implements ClusterTables {
   }
 
   table<Entry>(name: string, read: (value: unknown) => Entry | undefined): ClusterTable<Entry> {
+    return this.#make(name, read)
+  }
+
+  serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry> {
+    return this.#make(name, read)
+  }
+
+  #make<Entry>(name: string, read: (value: unknown) => Entry | undefined): KvTable<Entry> {
     assert(!this.#tables.has(name), 'a table has one owner, who hands it on')
     const table = new KvTable(name, read, this.#kv, this.#clock, this.#logger)
     this.#tables.set(name, table as KvTable<unknown>)

@@ -2,16 +2,21 @@
 // Puts the parts of the Kafka protocol together. Names every part and decides nothing.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
 import type { ApiRoute } from '#contract/http/route'
 import { LiveBrokers } from './cluster/live-brokers.ts'
 import { KafkaListener } from './connection/kafka-listener.ts'
 import type { KafkaContext } from './context.ts'
 import type { Service } from './service.ts'
+import { topicServices } from './topic/request/topic-services.ts'
+import { Topics } from './topic/topics.ts'
 
 export interface KafkaParts {
   /** In the order of their start, which is after that of the logs and of what the protocols share. */
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
+  /** The settings of MQTT topics that are in force: they say in which logs the messages of a view are. */
+  setTopics(topics: readonly TopicRow[]): void
 }
 
 export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>): KafkaParts {
@@ -26,8 +31,13 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
     },
   }
   const brokers = new LiveBrokers(context)
+  const topics = new Topics(context)
 
-  const services: Service[] = []
+  const services: Service[] = [...topicServices(context, topics, brokers)]
 
-  return { components: [settings, brokers, new KafkaListener(context, brokers, services)], routes: [] }
+  return {
+    components: [settings, topics, brokers, new KafkaListener(context, brokers, services)],
+    routes: [],
+    setTopics: (rows) => topics.setMqttTopics(rows),
+  }
 }

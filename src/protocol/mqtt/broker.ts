@@ -182,11 +182,6 @@ export class Broker implements Component {
     return this.#context.guards.warnings()
   }
 
-  /** All messages of topics that match are stored, whatever their QoS. */
-  storeWhole(filters: readonly string[]): void {
-    this.#context.router.storeWhole(filters)
-  }
-
   /** Publishes what comes from elsewhere than from a client. `owner` is told under `tag` when it is stored. Returns the log that it goes to. */
   publish(message: OutgoingMessage, owner: PublishOwner, tag: number): LogId {
     const { publisher, router } = this.#context

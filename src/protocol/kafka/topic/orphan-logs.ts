@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Removes the logs of partitions whose topic is gone. The node that removes a topic does so at once; every node looks again now and then, as that one may have died first.
+import { isPlatformError } from '#base/error'
+import type { Logger } from '#base/port/logger'
+import type { LogDescription, PartitionName } from '#contract/client/engine-client'
+import type { PartitionClient } from '#contract/client/partition-client'
+import type { TopicTable } from './topic-table.ts'
+
+export class OrphanLogs {
+  readonly #table: Pick<TopicTable, 'entries' | 'isComplete' | 'upToDate'>
+  readonly #logs: () => readonly LogDescription[]
+  readonly #partitions: Pick<PartitionClient, 'remove'>
+  readonly #logger: Logger
+  #sweeping: Promise<void> | undefined
+  #isWanted = false
+  #isStopped = false
+
+  constructor(
+    logger: Logger,
+    table: Pick<TopicTable, 'entries' | 'isComplete' | 'upToDate'>,
+    logs: () => readonly LogDescription[],
+    partitions: Pick<PartitionClient, 'remove'>,
+  ) {
+    this.#logger = logger
+    this.#table = table
+    this.#logs = logs
+    this.#partitions = partitions
+  }
+
+  /** Never rejects for a failure of the metadata: what is left waits for the next sweep. */
+  sweep(): Promise<void> {
+    this.#isWanted = true
+    this.#sweeping ??= this.#sweepWhileWanted()
+    return this.#sweeping
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    await this.#sweeping
+  }
+
+  async #sweepWhileWanted(): Promise<void> {
+    do {
+      this.#isWanted = false
+      await this.#sweepOnce().catch((error: unknown) => {
+        if (!isPlatformError(error)) throw error
+        if (!this.#isStopped) this.#logger.log('warn', 'logs of removed topics stay for now', { error: error.message })
+      })
+    } while (this.#isWanted)
+    this.#sweeping = undefined
+  }
+
+  async #sweepOnce(): Promise<void> {
+    const suspects = this.#logs().flatMap(({ partition }) => (partition !== undefined && this.#isOrphan(partition) ? [partition] : []))
+    if (suspects.length === 0 || this.#isStopped) return
+    // A log is made after its topic, but this node may hear of the log first. Ids are never used again: a topic that is missing after this look is gone for good.
+    await this.#table.upToDate()
+    for (const partition of suspects) if (!this.#isStopped && this.#isOrphan(partition)) await this.#partitions.remove(partition)
+  }
+
+  #isOrphan({ topic, topicId }: PartitionName): boolean {
+    return this.#table.isComplete && this.#table.entries.get(topic)?.id !== topicId
+  }
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Why something is not done to a topic, in Kafka's terms.
+import { isPlatformError } from '#base/error'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+
+export class Refusal {
+  readonly error: KafkaError
+  /** Admin clients show it to their user. */
+  readonly message: string
+
+  constructor(error: KafkaError, message: string) {
+    this.error = error
+    this.message = message
+  }
+}
+
+export const unknownTopic = (name: string): Refusal =>
+  new Refusal(KAFKA_ERROR.unknownTopicOrPartition, `There is no topic '${excerpt(name)}'.`)
+
+export const notAuthorized = (): Refusal => new Refusal(KAFKA_ERROR.topicAuthorizationFailed, 'Authorization failed.')
+
+/** A failure of the metadata or of a log becomes a timeout: the work may have been done or not, which is what clients take that code for. */
+export async function orTimeout<T>(work: Promise<T>): Promise<T | Refusal> {
+  try {
+    return await work
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return new Refusal(KAFKA_ERROR.requestTimedOut, error.message)
+  }
+}
+
+const EXCERPT_LENGTH = 260
+
+/** What a client has sent, short enough to be quoted in a message: a string of the protocol ends at 32 KiB. */
+export const excerpt = (text: string): string => (text.length > EXCERPT_LENGTH ? `${text.slice(0, EXCERPT_LENGTH)}...` : text)

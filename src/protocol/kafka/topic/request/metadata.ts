@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// Metadata: the brokers, and for each partition the one to go to. Creates the topics that are asked for, where client and setting allow that.
+import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
+import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { type Call, type Service, serve } from '../../service.ts'
+import { orTimeout, Refusal } from '../refusal.ts'
+import { checkName } from '../topic-changes.ts'
+import type { KnownTopic } from '../topics.ts'
+import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED, topicOperations } from './operations.ts'
+import { controllerOf, type TopicSide } from './topic-side.ts'
+
+export const METADATA = api(
+  { name: 'Metadata', key: 3, versions: [0, 12], flexibleFrom: 9 },
+  {
+    topics: nullableList({ id: uuid.since(10, NO_UUID), name: nullableString }),
+    allowsCreation: bool.since(4, true),
+    wantsClusterOperations: bool.between(8, 10, false),
+    wantsTopicOperations: bool.since(8, false),
+  },
+  {
+    throttleMs: int32.since(3, 0),
+    brokers: list({ nodeId: int32, host: string, port: int32, rack: nullableString.since(1, null) }),
+    clusterId: nullableString.since(2, null),
+    controllerId: int32.since(1, -1),
+    topics: list({
+      error: int16,
+      name: nullableString,
+      id: uuid.since(10, NO_UUID),
+      isInternal: bool.since(1, false),
+      partitions: list({
+        error: int16.or(KAFKA_ERROR.none),
+        index: int32,
+        leader: int32,
+        leaderEpoch: int32.since(7, -1),
+        replicas: array(int32),
+        inSync: array(int32),
+        offline: array(int32).since(5, []),
+      }),
+      operations: int32.since(8, OPERATIONS_OMITTED),
+    }),
+    clusterOperations: int32.between(8, 10, OPERATIONS_OMITTED),
+  },
+)
+
+type Request = RequestOf<typeof METADATA>
+type Response = ResponseOf<typeof METADATA>
+type Wanted = NonNullable<Request['topics']>[number]
+type TopicAnswer = Response['topics'][number]
+
+/** Kafka's own, which tools ask for. Offsets are kept elsewhere here, and an empty topic of that name would mislead them. */
+const NEVER_AUTO_CREATED: ReadonlySet<string> = new Set(['__consumer_offsets', '__transaction_state', '__cluster_metadata'])
+const NULL_NAMES_FROM = 12
+
+export const metadataService = (side: TopicSide): Service =>
+  serve(METADATA, (request, call) => {
+    const { topics } = side
+    // Version 0 has no null: there an empty list asks for all.
+    if (request.topics === null || (call.version === 0 && request.topics.length === 0)) {
+      const seen = topics.all().filter(({ name, filter }) => call.caller.rights.sees(name, filter))
+      return respond(
+        side,
+        request,
+        call,
+        seen.map((topic) => describe(side, request, call, topic)),
+      )
+    }
+    const wanted = [...new Map(request.topics.map((one) => [isById(one) ? `/${one.id}` : one.name, one])).values()]
+    const answer = (errors: ReadonlyMap<Wanted, KafkaError>): Response =>
+      respond(
+        side,
+        request,
+        call,
+        wanted.map((one) => answerFor(side, request, call, one, errors.get(one))),
+      )
+    const missing = wanted.filter((one) => find(side, one) === undefined && refusalOf(call, one) === undefined)
+    return missing.length === 0 ? answer(new Map()) : lookFor(side, request, call, missing).then(answer)
+  })
+
+const isById = ({ id, name }: Wanted): boolean => name === null || id !== NO_UUID
+
+const find = ({ topics }: TopicSide, wanted: Wanted): KnownTopic | undefined =>
+  isById(wanted) ? topics.byId(wanted.id) : topics.byName(wanted.name ?? '')
+
+/** For a topic that is not there. A client without rights does not learn that. */
+function refusalOf({ caller }: Call, wanted: Wanted): KafkaError | undefined {
+  if (isById(wanted)) return undefined
+  const name = wanted.name ?? ''
+  return checkName(name)?.error ?? (caller.rights.sees(name) ? undefined : KAFKA_ERROR.topicAuthorizationFailed)
+}
+
+/** Catches up with the other nodes, and creates what is still missing. Resolves with the errors that say more than "unknown". */
+async function lookFor(side: TopicSide, request: Request, { caller }: Call, missing: readonly Wanted[]): Promise<Map<Wanted, KafkaError>> {
+  const { topics, context } = side
+  if ((await orTimeout(topics.upToDate())) instanceof Refusal) return new Map(missing.map((one) => [one, KAFKA_ERROR.leaderNotAvailable]))
+  const errors = new Map<Wanted, KafkaError>()
+  if (!request.allowsCreation || !context.config().kafka.autoCreateTopics) return errors
+  const create = async (wanted: Wanted): Promise<void> => {
+    const name = wanted.name ?? ''
+    if (isById(wanted) || topics.byName(name) !== undefined || NEVER_AUTO_CREATED.has(name) || !caller.rights.mayWrite(name)) return
+    const outcome = await orTimeout(topics.changes.create({ name }))
+    if (!(outcome instanceof Refusal) || outcome.error === KAFKA_ERROR.topicAlreadyExists) return
+    // The response has no room for the reason.
+    caller.refused('a topic was not created', { topic: name, reason: outcome.message })
+    errors.set(wanted, outcome.error === KAFKA_ERROR.requestTimedOut ? KAFKA_ERROR.leaderNotAvailable : outcome.error)
+  }
+  await Promise.all(missing.map(create))
+  return errors
+}
+
+function answerFor(side: TopicSide, request: Request, call: Call, wanted: Wanted, error: KafkaError | undefined): TopicAnswer {
+  const topic = find(side, wanted)
+  if (topic !== undefined && call.caller.rights.sees(topic.name, topic.filter)) return describe(side, request, call, topic)
+  const unknown = isById(wanted) ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition
+  return {
+    error: topic === undefined ? (error ?? refusalOf(call, wanted) ?? unknown) : KAFKA_ERROR.topicAuthorizationFailed,
+    name: isById(wanted) && call.version >= NULL_NAMES_FROM ? null : (wanted.name ?? ''),
+    id: wanted.id,
+    partitions: [],
+  }
+}
+
+const describe = ({ places }: TopicSide, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicAnswer => ({
+  error: KAFKA_ERROR.none,
+  name: topic.name,
+  id: topic.id,
+  partitions: Array.from({ length: topic.partitionCount }, (_, index) => ({ index, ...places.of(topic, index) })),
+  operations: wantsTopicOperations ? topicOperations(caller.rights, topic) : OPERATIONS_OMITTED,
+})
+
+const respond = ({ brokers }: TopicSide, request: Request, { caller }: Call, topics: readonly TopicAnswer[]): Response => ({
+  brokers: brokers.addressesFor(caller),
+  clusterId: brokers.clusterId,
+  controllerId: controllerOf(brokers),
+  topics,
+  clusterOperations: request.wantsClusterOperations ? CLUSTER_OPERATIONS : OPERATIONS_OMITTED,
+})

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// "Authorized operations": what a client may do, as a set of bits that are numbered like the operations of Kafka's access rules.
+import type { Rights } from '../../service.ts'
+import type { KafkaTopic } from '../topic.ts'
+
+/** The client has not asked. */
+export const OPERATIONS_OMITTED = -(2 ** 31)
+
+const READ = 1 << 3
+const WRITE = 1 << 4
+const CREATE = 1 << 5
+const DELETE = 1 << 6
+const ALTER = 1 << 7
+const DESCRIBE = 1 << 8
+const DESCRIBE_CONFIGS = 1 << 10
+const ALTER_CONFIGS = 1 << 11
+const IDEMPOTENT_WRITE = 1 << 12
+
+/** Of every client that is let in. Whether it may create a topic depends on the name, and brokers are not changed through this protocol. */
+export const CLUSTER_OPERATIONS = CREATE | DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE
+
+/** Of a topic that the client sees. */
+export function topicOperations(rights: Rights, { name, filter }: KafkaTopic): number {
+  const seeing = DESCRIBE | DESCRIBE_CONFIGS | (rights.mayRead(name, filter) ? READ : 0)
+  if (filter !== undefined) return seeing
+  return seeing | (rights.mayWrite(name) ? WRITE | CREATE : 0) | (rights.mayManage(name) ? DELETE | ALTER | ALTER_CONFIGS : 0)
+}

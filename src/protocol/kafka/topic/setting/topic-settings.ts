@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+// Kafka's settings of a topic. All are known by name and type, since tools set and read them; those with an `effect` act here.
+import type { Config } from '#base/config/schema'
+import type { PartitionKeeping } from '#contract/client/partition-client'
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { excerpt, Refusal } from '../refusal.ts'
+import type { ProduceRules } from '../topic.ts'
+import { flag, int, itemsOf, LONG_MAX, listLike, long, oneOf, ratio, SETTING_TYPE, type SettingType, textLike } from './setting-type.ts'
+
+/** What was set for a topic, by the names of TOPIC_SETTINGS. */
+export type OwnSettings = Readonly<Record<string, string>>
+
+export interface TopicSetting {
+  readonly type: SettingType
+  /** For a topic that does not set it. */
+  readonly usual: (config: Config) => string
+  /** What the usual value is called among the settings of a broker. */
+  readonly brokerName: string | undefined
+  /** Undefined for one that is only kept and shown. */
+  readonly effect: string | undefined
+}
+
+export interface SettingChange {
+  readonly name: string
+  /** 'append' and 'subtract' are for lists. */
+  readonly operation: 'set' | 'delete' | 'append' | 'subtract'
+  readonly value: string | null
+}
+
+/** Of all settings of a topic as JSON. Only lists of throttled replicas can be long. */
+export const SETTINGS_LENGTH_MAX = 8192
+
+const DAY_MS = 86_400_000
+const REPLICA_LIST = listLike(/^(\*|\d+:\d+)$/, 'a list of partition:broker, or *')
+
+function setting(
+  type: SettingType,
+  usual: string | number | bigint | boolean | ((config: Config) => number),
+  brokerName?: string,
+  effect?: string,
+): TopicSetting {
+  return { type, usual: (config) => String(typeof usual === 'function' ? usual(config) : usual), brokerName, effect }
+}
+
+const ACTING = {
+  'cleanup.policy': setting(
+    listLike(/^(compact|delete)$/, 'compact, delete or both'),
+    'delete',
+    'log.cleanup.policy',
+    '"delete": messages go by retention.ms and retention.bytes. "compact": the latest message of each key stays.',
+  ),
+  'delete.retention.ms': setting(
+    long(0n),
+    DAY_MS,
+    'log.cleaner.delete.retention.ms',
+    'How long a compacted topic keeps a message without a value.',
+  ),
+  'max.message.bytes': setting(
+    int(0n),
+    ({ kafka }) => kafka.batchBytesMax,
+    'message.max.bytes',
+    'Largest batch of messages, as its producer has compressed it.',
+  ),
+  'message.timestamp.type': setting(
+    oneOf('CreateTime', 'LogAppendTime'),
+    'CreateTime',
+    'log.message.timestamp.type',
+    'Whether messages have the time that their producer gave, or that at which they were stored.',
+  ),
+  'min.cleanable.dirty.ratio': setting(
+    ratio,
+    0.5,
+    'log.cleaner.min.cleanable.ratio',
+    'A partition is compacted when this part of its bytes is new.',
+  ),
+  'min.compaction.lag.ms': setting(long(0n), 0, 'log.cleaner.min.compaction.lag.ms', 'Younger messages are not compacted.'),
+  'retention.bytes': setting(long(), -1, 'log.retention.bytes', 'Bytes that each partition keeps; -1 for no limit.'),
+  'retention.ms': setting(
+    long(-1n),
+    ({ engine }) => engine.retention.maxAge,
+    'log.retention.ms',
+    'How long messages are kept; -1 for no limit.',
+  ),
+}
+
+const KEPT_ONLY = {
+  'compression.gzip.level': setting(int(-1n, 9n), -1, 'compression.gzip.level'),
+  'compression.lz4.level': setting(int(1n, 17n), 9, 'compression.lz4.level'),
+  'compression.type': setting(oneOf('uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'), 'producer', 'compression.type'),
+  'compression.zstd.level': setting(int(-131_072n, 22n), 3, 'compression.zstd.level'),
+  'file.delete.delay.ms': setting(long(0n), 60_000, 'log.segment.delete.delay.ms'),
+  'flush.messages': setting(long(1n), LONG_MAX, 'log.flush.interval.messages'),
+  'flush.ms': setting(long(0n), LONG_MAX, 'log.flush.interval.ms'),
+  'follower.replication.throttled.replicas': setting(REPLICA_LIST, ''),
+  'index.interval.bytes': setting(int(0n), 4096, 'log.index.interval.bytes'),
+  'leader.replication.throttled.replicas': setting(REPLICA_LIST, ''),
+  'local.retention.bytes': setting(long(-2n), -2, 'log.local.retention.bytes'),
+  'local.retention.ms': setting(long(-2n), -2, 'log.local.retention.ms'),
+  'max.compaction.lag.ms': setting(long(1n), LONG_MAX, 'log.cleaner.max.compaction.lag.ms'),
+  'message.downconversion.enable': setting(flag, true, 'log.message.downconversion.enable'),
+  'message.format.version': setting(textLike(/^\d+(\.\d+){1,3}(-IV\d+)?$/, 'a version of Kafka'), '3.0-IV1', 'log.message.format.version'),
+  'message.timestamp.after.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.after.max.ms'),
+  'message.timestamp.before.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.before.max.ms'),
+  'message.timestamp.difference.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.difference.max.ms'),
+  'min.insync.replicas': setting(int(1n), 1, 'min.insync.replicas'),
+  preallocate: setting(flag, false, 'log.preallocate'),
+  'remote.log.copy.disable': setting(flag, false),
+  'remote.log.delete.on.disable': setting(flag, false),
+  'remote.storage.enable': setting(flag, false),
+  'segment.bytes': setting(int(14n), 2 ** 30, 'log.segment.bytes'),
+  'segment.index.bytes': setting(int(4n), 10 * 2 ** 20, 'log.index.size.max.bytes'),
+  'segment.jitter.ms': setting(long(0n), 0, 'log.roll.jitter.ms'),
+  'segment.ms': setting(long(1n), 7 * DAY_MS, 'log.roll.ms'),
+  'unclean.leader.election.enable': setting(flag, false, 'unclean.leader.election.enable'),
+}
+
+const ALL = { ...ACTING, ...KEPT_ONLY }
+
+/** By name. */
+export const TOPIC_SETTINGS: ReadonlyMap<string, TopicSetting> = new Map(Object.entries(ALL).sort(([a], [b]) => (a < b ? -1 : 1)))
+
+/** All of `changes` or none. */
+export function changeSettings(own: OwnSettings, changes: readonly SettingChange[], config: Config): OwnSettings | Refusal {
+  const changed = new Map(Object.entries(own))
+  const named = new Set<string>()
+  for (const change of changes) {
+    const { name } = change
+    const known = TOPIC_SETTINGS.get(name)
+    if (known === undefined) return invalid(`Unknown topic config name: ${excerpt(name)}`)
+    if (named.has(name)) return new Refusal(KAFKA_ERROR.invalidRequest, `The setting ${name} is named more than once.`)
+    named.add(name)
+    const value = change.operation === 'delete' ? undefined : valueAfter(change, known.type, changed.get(name) ?? known.usual(config))
+    if (value instanceof Refusal) return value
+    if (value === undefined) changed.delete(name)
+    else changed.set(name, value)
+  }
+  const settings = Object.fromEntries(changed)
+  if (JSON.stringify(settings).length > SETTINGS_LENGTH_MAX) return invalid(`The settings have more than ${SETTINGS_LENGTH_MAX} bytes.`)
+  const lagOf = (name: keyof typeof ALL): bigint => BigInt(inForce(settings, name, config))
+  if (lagOf('min.compaction.lag.ms') > lagOf('max.compaction.lag.ms')) {
+    return invalid('min.compaction.lag.ms is above max.compaction.lag.ms.')
+  }
+  return settings
+}
+
+export function produceRulesOf(own: OwnSettings, config: Config): ProduceRules {
+  return {
+    batchBytesMax: Number(inForce(own, 'max.message.bytes', config)),
+    isCompacted: hasPolicy(own, 'compact', config),
+    hasAppendTime: inForce(own, 'message.timestamp.type', config) === 'LogAppendTime',
+  }
+}
+
+/** Without the policy "delete" nothing goes for its age or size: Kafka Connect and Schema Registry keep their state in such topics. */
+export function keepingOf(own: OwnSettings, config: Config): PartitionKeeping {
+  const numberOf = (name: keyof typeof ACTING): number => Math.min(Number(inForce(own, name, config)), Number.MAX_SAFE_INTEGER)
+  // To Kafka a limit of 0 keeps nothing; to the logs it is no limit.
+  const limitOf = (name: keyof typeof ACTING): number =>
+    hasPolicy(own, 'delete', config) && numberOf(name) >= 0 ? Math.max(numberOf(name), 1) : 0
+  const compaction = {
+    lagMinMs: numberOf('min.compaction.lag.ms'),
+    tombstoneMs: numberOf('delete.retention.ms'),
+    dirtyRatioMin: numberOf('min.cleanable.dirty.ratio'),
+  }
+  return {
+    maxAgeMs: limitOf('retention.ms'),
+    maxBytes: limitOf('retention.bytes'),
+    compaction: hasPolicy(own, 'compact', config) ? compaction : undefined,
+  }
+}
+
+export const hasPolicy = (own: OwnSettings, policy: 'compact' | 'delete', config: Config): boolean =>
+  itemsOf(inForce(own, 'cleanup.policy', config)).includes(policy)
+
+const inForce = (own: OwnSettings, name: keyof typeof ALL, config: Config): string => own[name] ?? ALL[name].usual(config)
+
+const invalid = (message: string): Refusal => new Refusal(KAFKA_ERROR.invalidConfig, message)
+
+function valueAfter({ name, operation, value }: SettingChange, type: SettingType, before: string): string | Refusal {
+  if (value === null) return invalid(`Null value not supported for topic configs: ${name}`)
+  if (operation !== 'set' && type.code !== SETTING_TYPE.list) return invalid(`Can't ${operation}: ${name} is no list.`)
+  const given = type.read(value.trim())
+  if (given === undefined) return invalid(`Invalid value ${excerpt(value)} for configuration ${name}: it must be ${type.expected}.`)
+  if (operation === 'set') return given
+  const items = new Set(itemsOf(before))
+  for (const item of itemsOf(given)) {
+    if (operation === 'append') items.add(item)
+    else items.delete(item)
+  }
+  return [...items].join(',')
+}

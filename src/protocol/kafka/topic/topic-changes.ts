@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates, grows, alters and removes topics, for Kafka clients and for operators alike. Checks come in the order in which Kafka makes them; rights are the caller's business.
+import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import type { Config } from '#base/config/schema'
+import type { Logger } from '#base/port/logger'
+import type { Ports } from '#base/port/ports'
+import type { Random } from '#base/port/random'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { excerpt, Refusal, unknownTopic } from './refusal.ts'
+import { changeSettings, type SettingChange } from './setting/topic-settings.ts'
+import type { Decision, TopicEntries, TopicEntry, TopicTable } from './topic-table.ts'
+
+export interface NewTopic {
+  readonly name: string
+  /** Undefined for the usual number. */
+  readonly partitionCount?: number | undefined
+  /** Undefined for the usual number. */
+  readonly replicationFactor?: number | undefined
+  readonly settings?: readonly SettingChange[]
+  /** What is wrong with the rest of the request. It is told only if name and settings are in order. */
+  readonly flaw?: Refusal | undefined
+}
+
+export interface ChangeOptions {
+  /** Everything is checked, and nothing is changed. */
+  readonly validateOnly?: boolean
+}
+
+export interface ChangesHost {
+  isView(name: string): boolean
+  /** A topic has been removed by this node. */
+  removed(): void
+}
+
+const REPLICAS_MAX = 5
+
+/** All methods reject as writes of the metadata do. */
+export class TopicChanges {
+  readonly #random: Random
+  readonly #logger: Logger
+  readonly #config: () => Config
+  readonly #table: TopicTable
+  readonly #host: ChangesHost
+
+  constructor({ random, logger }: Pick<Ports, 'random' | 'logger'>, config: () => Config, table: TopicTable, host: ChangesHost) {
+    this.#random = random.stream('kafka topic ids')
+    this.#logger = logger
+    this.#config = config
+    this.#table = table
+    this.#host = host
+  }
+
+  async create(topic: NewTopic, options: ChangeOptions = {}): Promise<TopicEntry | Refusal> {
+    const { name, replicationFactor, partitionCount = this.#config().kafka.defaultPartitions } = topic
+    const misnamed = checkName(name)
+    if (misnamed !== undefined) return misnamed
+    const id = this.#random.bytes(16).toString('hex')
+    return await this.#change(name, 'topic created', options, (entries) => {
+      const taken = this.#checkTaken(name, entries)
+      if (taken !== undefined) return taken
+      const settings = changeSettings({}, topic.settings ?? [], this.#config())
+      if (settings instanceof Refusal) return settings
+      const refusal = topic.flaw ?? checkCounts(partitionCount, replicationFactor) ?? this.#checkRoom(partitionCount, entries)
+      // A majority decides, so an even number of replicas would bear no more failures than one less.
+      const replicas = replicationFactor === undefined ? {} : { replicas: Math.min(replicationFactor | 1, REPLICAS_MAX) }
+      return refusal ?? { id, partitionCount, ...replicas, settings }
+    })
+  }
+
+  /** `flawOf`: what is wrong with the rest of the request, if so many partitions are added. */
+  grow(
+    name: string,
+    partitionCount: number,
+    options: ChangeOptions & { readonly flawOf?: (added: number) => Refusal | undefined } = {},
+  ): Promise<TopicEntry | Refusal> {
+    return this.#change(name, 'partitions added', options, (entries) => {
+      const entry = entries.get(name)
+      if (entry === undefined) return this.#missing(name)
+      const added = partitionCount - entry.partitionCount
+      if (added > 0) return options.flawOf?.(added) ?? this.#checkRoom(added, entries) ?? { ...entry, partitionCount }
+      const message = `Topic already has ${entry.partitionCount} partition(s); ${partitionCount} would not be an increase.`
+      return new Refusal(KAFKA_ERROR.invalidPartitions, message)
+    })
+  }
+
+  /** `replacesAll`: settings that `changes` does not name go back to their usual values. */
+  alter(
+    name: string,
+    changes: readonly SettingChange[],
+    options: ChangeOptions & { readonly replacesAll?: boolean } = {},
+  ): Promise<TopicEntry | Refusal> {
+    return this.#change(name, 'settings of a topic changed', options, (entries) => {
+      const entry = entries.get(name)
+      if (entry === undefined) return this.#missing(name)
+      const settings = changeSettings(options.replacesAll === true ? {} : entry.settings, changes, this.#config())
+      return settings instanceof Refusal ? settings : { ...entry, settings }
+    })
+  }
+
+  /** `id`: only the topic with this id, not a later one of its name. Its logs go in the background. */
+  async remove(name: string, id?: string): Promise<Refusal | undefined> {
+    const outcome = await this.#table.change(name, (entries) => {
+      const entry = entries.get(name)
+      if (entry === undefined) return this.#missing(name)
+      return id === undefined || id === entry.id ? undefined : new Refusal(KAFKA_ERROR.unknownTopicId, 'There is no topic with this id.')
+    })
+    if (outcome instanceof Refusal) return outcome
+    this.#logger.log('info', 'topic removed', { topic: name })
+    this.#host.removed()
+    return undefined
+  }
+
+  async #change(
+    name: string,
+    done: string,
+    { validateOnly = false }: ChangeOptions,
+    decide: (entries: TopicEntries) => TopicEntry | Refusal,
+  ): Promise<TopicEntry | Refusal> {
+    let outcome: TopicEntry | Refusal = unknownTopic(name)
+    const decision: Decision = (entries) => {
+      outcome = decide(entries)
+      return validateOnly ? entries.get(name) : outcome
+    }
+    const written = await this.#table.change(name, decision)
+    if (!validateOnly && written !== undefined && !(written instanceof Refusal)) {
+      this.#logger.log('info', done, { topic: name, partitions: written.partitionCount })
+    }
+    return outcome
+  }
+
+  #missing(name: string): Refusal {
+    if (!this.#host.isView(name)) return unknownTopic(name)
+    return new Refusal(
+      KAFKA_ERROR.policyViolation,
+      `'${name}' is a view of MQTT topics: change it in [[kafka.topic]] of the configuration.`,
+    )
+  }
+
+  #checkTaken(name: string, entries: TopicEntries): Refusal | undefined {
+    if (entries.has(name)) return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' already exists.`)
+    if (this.#host.isView(name))
+      return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' already exists, as a view of MQTT topics.`)
+    if (!/[._]/.test(name)) return undefined
+    // As in Kafka, so that every topic can be mirrored there.
+    const alike = new RegExp(`^${name.replace(/[._]/g, '[._]')}$`)
+    for (const other of entries.keys()) {
+      if (other.length === name.length && alike.test(other)) {
+        return new Refusal(KAFKA_ERROR.invalidTopic, `Topic '${name}' collides with existing topic: ${other}`)
+      }
+    }
+    return undefined
+  }
+
+  #checkRoom(added: number, entries: TopicEntries): Refusal | undefined {
+    const { partitionsMax } = this.#config().kafka
+    let count = 0
+    for (const { partitionCount } of entries.values()) count += partitionCount
+    if (count + added <= partitionsMax) return undefined
+    const message = `The cluster has ${count} partitions, and ${added} more would be above kafka.partitions_max (${partitionsMax}).`
+    return new Refusal(KAFKA_ERROR.policyViolation, message)
+  }
+}
+
+export function checkName(name: string): Refusal | undefined {
+  if (KAFKA_TOPIC_NAME.test(name)) return undefined
+  const rule = `it must have 1 to 249 ASCII letters, digits, '.', '_' or '-', and be neither '.' nor '..'`
+  return new Refusal(KAFKA_ERROR.invalidTopic, `Topic name '${excerpt(name)}' is invalid: ${rule}.`)
+}
+
+function checkCounts(partitionCount: number, replicationFactor: number | undefined): Refusal | undefined {
+  if (replicationFactor !== undefined && replicationFactor < 1) {
+    return new Refusal(KAFKA_ERROR.invalidReplicationFactor, 'Replication factor must be larger than 0, or -1 to use the default value.')
+  }
+  return partitionCount < 1 ? new Refusal(KAFKA_ERROR.invalidPartitions, 'Number of partitions must be larger than 0.') : undefined
+}

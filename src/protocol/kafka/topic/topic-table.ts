@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// The topics as the metadata keeps them. Every change is decided on the whole table and committed only if that is still as it was: no change is lost, and limits are exact (D-820).
+
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { ClusterTables, SerialTable } from '#contract/client/cluster-table'
+import { KV_LIMITS } from '#contract/client/kv-client'
+import { Refusal } from './refusal.ts'
+import { type OwnSettings, SETTINGS_LENGTH_MAX } from './setting/topic-settings.ts'
+
+/** Stored under the name of its topic. */
+export interface TopicEntry {
+  readonly id: string
+  readonly partitionCount: number
+  /** 1, 3 or 5; absent for the usual number. */
+  readonly replicas?: number
+  readonly settings: OwnSettings
+}
+
+export type TopicEntries = ReadonlyMap<string, TopicEntry>
+
+/** What the entry of one topic is to become; undefined removes it. May be asked several times, and has no effect. */
+export type Decision = (entries: TopicEntries) => TopicEntry | undefined | Refusal
+
+type Outcome = ReturnType<Decision>
+
+interface Change {
+  readonly name: string
+  readonly decide: Decision
+  readonly resolve: (outcome: Outcome) => void
+  readonly reject: (error: unknown) => void
+}
+
+const READ_DEADLINE_MS = 3_000
+/** With room for name and id. */
+const CHANGES_AT_ONCE = Math.floor(KV_LIMITS.transactionBytesMax / (SETTINGS_LENGTH_MAX + 1024))
+const WAITING_MAX = 20_000
+/** Each failed attempt means that another node has succeeded. */
+const ATTEMPTS_MAX = 100
+
+export class TopicTable {
+  readonly #table: SerialTable<TopicEntry>
+  readonly #waiting: Change[] = []
+  #isCommitting = false
+  #look: Promise<void> | undefined
+  #nextLook: Promise<void> | undefined
+
+  constructor(tables: Pick<ClusterTables, 'serialTable'>) {
+    this.#table = tables.serialTable('kafka-topics', readEntry)
+  }
+
+  get entries(): TopicEntries {
+    return this.#table.entries
+  }
+
+  /** False while a newer version has written topics that this one can't read. */
+  get isComplete(): boolean {
+    return this.#table.isComplete
+  }
+
+  follow(follower: (changed: readonly string[]) => void): Promise<void> {
+    return this.#table.follow(follower)
+  }
+
+  /** Callers share reads of the metadata, but never one that had begun before their call. */
+  upToDate(): Promise<void> {
+    if (this.#look === undefined) {
+      this.#look = this.#table.upToDate(READ_DEADLINE_MS).finally(() => {
+        this.#look = undefined
+      })
+      return this.#look
+    }
+    const again = (): Promise<void> => {
+      this.#nextLook = undefined
+      return this.upToDate()
+    }
+    this.#nextLook ??= this.#look.then(again, again)
+    return this.#nextLook
+  }
+
+  /** Resolves with what was decided, when `entries` has it. Changes that wait together are committed together. Rejects as writes of the metadata do. */
+  change(name: string, decide: Decision): Promise<Outcome> {
+    if (this.#waiting.length >= WAITING_MAX) {
+      return Promise.reject(new PlatformError(ERROR_CODES.quotaExceeded, `${WAITING_MAX} changes of topics are waiting; try again later`))
+    }
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ name, decide, resolve, reject })
+      if (!this.#isCommitting) void this.#commitAll()
+    })
+  }
+
+  async #commitAll(): Promise<void> {
+    this.#isCommitting = true
+    while (this.#waiting.length > 0) {
+      const changes = this.#waiting.splice(0, CHANGES_AT_ONCE)
+      try {
+        const outcomes = await this.#commit(changes)
+        for (const [at, { resolve }] of changes.entries()) resolve(outcomes[at])
+      } catch (error) {
+        // The others would wait as long again, each in their turn, for metadata that does not answer.
+        for (const { reject } of [...changes, ...this.#waiting.splice(0)]) reject(error)
+      }
+    }
+    this.#isCommitting = false
+  }
+
+  async #commit(changes: readonly Change[]): Promise<readonly Outcome[]> {
+    // A refusal writes nothing, so no comparison would show that it rests on an old state.
+    await this.upToDate()
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const draft = new Map(this.entries)
+      const writes = new Map<string, TopicEntry | undefined>()
+      const outcomes = changes.map(({ name, decide }) => {
+        const outcome = decide(draft)
+        if (outcome instanceof Refusal || outcome === draft.get(name)) return outcome
+        if (outcome === undefined) draft.delete(name)
+        else draft.set(name, outcome)
+        writes.set(name, outcome)
+        return outcome
+      })
+      if (writes.size === 0 || (await this.#table.commit(writes))) return outcomes
+    }
+    throw new PlatformError(ERROR_CODES.proposalDropped, 'other nodes keep changing topics; try again later')
+  }
+}
+
+function readEntry(value: unknown): TopicEntry | undefined {
+  const { id, partitionCount, replicas, settings } = (value ?? {}) as Partial<Record<keyof TopicEntry, unknown>>
+  const hasSettings = typeof settings === 'object' && settings !== null && Object.values(settings).every((one) => typeof one === 'string')
+  const isEntry = typeof id === 'string' && Number.isInteger(partitionCount) && (replicas === undefined || Number.isInteger(replicas))
+  return isEntry && hasSettings ? (value as TopicEntry) : undefined
+}

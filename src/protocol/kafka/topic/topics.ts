@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+// The topics that this node knows: those of the metadata, and the views of its configuration. Runs with Kafka off too, since every replica of a partition follows the retention of its topic.
+import type { Component } from '#base/component'
+import type { TopicRow } from '#base/config/topic-table'
+import { Rounds } from '#base/rounds'
+import type { LogDescription, LogId, PartitionName } from '#contract/client/engine-client'
+import type { KafkaContext } from '../context.ts'
+import { OrphanLogs } from './orphan-logs.ts'
+import { keepingOf, type OwnSettings, produceRulesOf } from './setting/topic-settings.ts'
+import type { KafkaTopic, KafkaTopics } from './topic.ts'
+import { TopicChanges } from './topic-changes.ts'
+import { type TopicEntry, TopicTable } from './topic-table.ts'
+import { logsOf, type View, viewsOf } from './view.ts'
+
+/** With what only its administration needs. */
+export interface KnownTopic extends KafkaTopic {
+  /** How many nodes are to vote in each of its logs; undefined for the usual number. */
+  readonly replicas: number | undefined
+  readonly settings: OwnSettings
+}
+
+const SWEEP_PAUSE_MS = 60_000
+
+export class Topics implements KafkaTopics, Component {
+  readonly name = 'kafka topics'
+  readonly changes: TopicChanges
+  readonly #context: KafkaContext
+  readonly #table: TopicTable
+  readonly #orphans: OrphanLogs
+  readonly #sweeps: Rounds
+  readonly #byName = new Map<string, KnownTopic>()
+  readonly #byId = new Map<string, KnownTopic>()
+  readonly #followers: ((removed: readonly KafkaTopic[]) => void)[] = []
+  #sorted: readonly KnownTopic[] | undefined
+  #views = new Map<string, View>()
+  #mqttTopics: readonly TopicRow[]
+  /** By the id of their view, and the list of logs in which they were found. */
+  #viewLogs = { among: [] as readonly LogDescription[], byView: new Map<string, readonly (LogId | undefined)[]>() }
+  #warnings: readonly string[] = []
+
+  constructor(context: KafkaContext) {
+    const { ports, shared, partitions, tables, config } = context
+    this.#context = context
+    this.#table = new TopicTable(tables)
+    this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.store.logs(), partitions)
+    this.#sweeps = new Rounds(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
+    this.changes = new TopicChanges(ports, config, this.#table, {
+      isView: (name) => this.#views.has(name),
+      removed: () => void this.#orphans.sweep(),
+    })
+    this.#mqttTopics = config().topic
+    // MQTT clients are served before this component starts.
+    this.#storeViews()
+  }
+
+  async start(): Promise<void> {
+    await this.#table.follow((changed) => this.#renew(changed))
+    this.reload()
+    this.#context.partitions.keepBy(({ topicId }) => {
+      const topic = this.#byId.get(topicId)
+      return topic && keepingOf(topic.settings, this.#context.config())
+    })
+    this.#sweeps.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#sweeps.stop()
+    await this.#orphans.stop()
+  }
+
+  reload(): void {
+    const { ports, config, standing } = this.#context
+    this.#storeViews()
+    this.#views = new Map(viewsOf(ports.hashing, config(), this.#mqttTopics, standing !== undefined).map((view) => [view.name, view]))
+    this.#renew(new Set([...this.#byName.keys(), ...this.#views.keys()]))
+  }
+
+  setMqttTopics(rows: readonly TopicRow[]): void {
+    this.#mqttTopics = rows
+    if (this.#sweeps.isRunning && this.#views.size > 0) this.reload()
+  }
+
+  warnings(): readonly string[] {
+    return this.#warnings
+  }
+
+  byName(name: string): KnownTopic | undefined {
+    return this.#byName.get(name)
+  }
+
+  byId(id: string): KnownTopic | undefined {
+    return this.#byId.get(id)
+  }
+
+  all(): readonly KnownTopic[] {
+    this.#sorted ??= [...this.#byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+    return this.#sorted
+  }
+
+  upToDate(): Promise<void> {
+    return this.#table.upToDate()
+  }
+
+  follow(changed: (removed: readonly KafkaTopic[]) => void): void {
+    this.#followers.push(changed)
+  }
+
+  logOf(topic: KafkaTopic, partition: number): LogId | undefined {
+    if (topic.filter === undefined) return this.#context.partitions.find(partitionOf(topic, partition))
+    const view = this.#views.get(topic.name)
+    return view?.id === topic.id ? this.#logsOf(view)[partition] : undefined
+  }
+
+  createLog(topic: KafkaTopic, partition: number): Promise<LogId> {
+    return this.#context.partitions.create(partitionOf(topic, partition), this.#byId.get(topic.id)?.replicas)
+  }
+
+  #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
+    const among = this.#context.shared.store.logs()
+    if (among !== this.#viewLogs.among) this.#viewLogs = { among, byView: new Map() }
+    const logs = this.#viewLogs.byView.get(id) ?? logsOf(stripes, among)
+    this.#viewLogs.byView.set(id, logs)
+    return logs
+  }
+
+  #storeViews(): void {
+    const filters = this.#context.config().kafka.topic.map(({ filter }) => filter)
+    this.#context.shared.router.storeWhole('kafka views', filters)
+  }
+
+  #renew(names: Iterable<string>): void {
+    const removed: KnownTopic[] = []
+    let hasChanged = false
+    for (const name of names) {
+      const before = this.#byName.get(name)
+      const topic = this.#topicOf(name)
+      hasChanged ||= before?.id !== topic?.id || before?.partitionCount !== topic?.partitionCount
+      if (before !== undefined && before.id !== topic?.id) {
+        removed.push(before)
+        this.#byId.delete(before.id)
+        this.#byName.delete(name)
+      }
+      if (topic === undefined) continue
+      this.#byName.set(name, topic)
+      this.#byId.set(topic.id, topic)
+    }
+    this.#sorted = undefined
+    this.#warn()
+    if (hasChanged) for (const follower of this.#followers) follower(removed)
+  }
+
+  /** A topic with messages of its own is never hidden by a view. */
+  #topicOf(name: string): KnownTopic | undefined {
+    const config = this.#context.config()
+    const known = (entry: TopicEntry, filter: string | undefined, replicas: number | undefined): KnownTopic => {
+      const { id, partitionCount, settings } = entry
+      return { name, id, partitionCount, filter, replicas, settings, rules: produceRulesOf(settings, config) }
+    }
+    const entry = this.#table.entries.get(name)
+    if (entry !== undefined) return known(entry, undefined, entry.replicas)
+    const view = this.#views.get(name)
+    const settings = { 'message.timestamp.type': 'LogAppendTime' }
+    return view && known({ id: view.id, partitionCount: config.engine.stripes, settings }, view.filter, view.stripes.replicas)
+  }
+
+  #warn(): void {
+    const warnings = [...this.#views.values()].flatMap(({ name, warnings }) =>
+      this.#table.entries.has(name)
+        ? [`the Kafka view '${name}' has no effect: there is a topic of that name; delete the topic or rename the view`]
+        : warnings,
+    )
+    for (const problem of warnings) {
+      if (!this.#warnings.includes(problem)) this.#context.ports.logger.log('warn', 'a view does not show all that it names', { problem })
+    }
+    this.#warnings = warnings
+  }
+}
+
+const partitionOf = ({ name, id }: KafkaTopic, index: number): PartitionName => ({ topic: name, topicId: id, index })

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// A view: a Kafka topic that shows the stored MQTT messages of a filter. Its partitions are the stripes that such messages go to (D-822).
+import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
+import type { Hashing } from '#base/port/hashing'
+import { covers, filterLevels, overlaps } from '#broker'
+import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
+
+/** One set of stripes. */
+export interface Stripes {
+  readonly storage: StorageType
+  /** Undefined for the stripes that are there from the beginning. */
+  readonly replicas: number | undefined
+}
+
+export interface View {
+  readonly name: string
+  readonly filter: string
+  /** Another one when the view shows other messages or other logs: offsets that were committed before mean nothing then. */
+  readonly id: string
+  readonly stripes: Stripes
+  /** About matching topics that it does not show. */
+  readonly warnings: readonly string[]
+}
+
+/** Of the stripes that are there from the beginning. */
+const FIRST_STRIPES_REPLICAS = 3
+
+/** `rows`: the settings of MQTT topics, of which the first that matches a topic decides. */
+export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: readonly TopicRow[], isCluster: boolean): readonly View[] {
+  const { defaultStorage, defaultModel, defaultReplicas } = config.engine
+  const stripesOf = (row: TopicRow | undefined): Stripes => {
+    const storage = row?.storage ?? defaultStorage
+    const replicas = row?.replicas ?? defaultReplicas
+    // What a view shows is stored durably, whatever is set.
+    return {
+      storage: storage === 'memory' ? 'segment' : storage,
+      replicas: isCluster && replicas !== FIRST_STRIPES_REPLICAS ? replicas : undefined,
+    }
+  }
+  return config.kafka.topic.map(({ name, filter }) => {
+    const levels = filterLevels(filter)
+    const touching = rows.filter((row) => overlaps(filterLevels(row.filter), levels))
+    const covering = touching.find((row) => covers(filterLevels(row.filter), levels))
+    const exceptions = covering === undefined ? touching : touching.slice(0, touching.indexOf(covering))
+    const stripes = stripesOf(covering)
+    const warnings = [...exceptions, covering].flatMap((row) => {
+      const problem = whyElsewhere(stripes, stripesOf(row), (row?.model ?? defaultModel) === 'independent')
+      const topics = row === undefined ? 'topics without settings of their own' : `topics that match '${row.filter}'`
+      return problem === undefined ? [] : [`the Kafka view '${name}' lacks the messages of ${topics}: ${problem}`]
+    })
+    const identity = Buffer.from(JSON.stringify([name, filter, stripes.storage, stripes.replicas ?? FIRST_STRIPES_REPLICAS]))
+    return { name, filter, id: hashing.hash('sha256', identity).toString('hex', 0, 16), stripes, warnings }
+  })
+}
+
+/** By partition. A stripe that comes when it is first needed may be missing. */
+export function logsOf({ storage, replicas }: Stripes, logs: readonly LogDescription[]): readonly (LogId | undefined)[] {
+  const found: LogId[] = []
+  for (const log of logs) {
+    if (log.model === 'shared' && log.storage === storage && log.replicas === replicas) found[log.index ?? found.length] = log.id
+  }
+  return found
+}
+
+function whyElsewhere(shown: Stripes, theirs: Stripes, hasOwnLogs: boolean): string | undefined {
+  if (hasOwnLogs) return 'each has a log of its own (model "independent")'
+  if (theirs.storage !== shown.storage) return `they are stored in "${theirs.storage}", and it shows "${shown.storage}"`
+  return theirs.replicas === shown.replicas ? undefined : 'they have another number of replicas'
+}
