@@ -6,6 +6,7 @@ import { inTurns } from '#base/turns'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { ClientRights, decidesSubscribe } from './client-rights.ts'
 import { filterLevels } from './filter-relation.ts'
+import { RuleIndex } from './rule-index.ts'
 
 /** Whether a client may subscribe to a filter, and what says so. */
 export interface SubscribeDecision {
@@ -26,6 +27,8 @@ export class RuleSet {
   readonly #byClientId = new Map<string, number[]>()
   /** What every client meets of the general rules; undefined when that depends on the client. */
   #common: ClientRule[] | undefined = []
+  /** Of the common rules; made for the first client that has no others. */
+  #commonIndex: RuleIndex | undefined
 
   private constructor({ aclDefault }: AccessSettings) {
     this.#fallback = aclDefault === 'allow'
@@ -48,7 +51,10 @@ export class RuleSet {
   rightsOf(principal: Principal, own: readonly AccessRule[]): ClientRights | undefined {
     const common = this.#rulesFor(principal)
     const rules = own.length === 0 ? common : [...common, ...own.flatMap((rule) => rule.forClient(principal) ?? [])]
-    return rules.length === 0 && this.#fallback ? undefined : new ClientRights(rules, this.#fallback)
+    if (rules.length === 0 && this.#fallback) return undefined
+    if (rules !== this.#common) return new ClientRights(rules, this.#fallback)
+    this.#commonIndex ??= new RuleIndex(rules)
+    return new ClientRights(rules, this.#fallback, this.#commonIndex)
   }
 
   /** For people: what a client meets in `ClientRights`, with the rule that decides. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one client may do under one set of rules. Decisions on topics are remembered: publishing costs a look-up for each change of topic.
 import { LazyMap } from '#base/lazy-map'
-import { matches } from '#base/topic-filter'
+import { hasWildcard, matches } from '#base/topic-filter'
 import type { ClientRule } from './access-rule.ts'
 import { covers, type FilterLevels, filterLevels, overlaps } from './filter-relation.ts'
-import { RuleTree } from './rule-tree.ts'
+import { RuleIndex } from './rule-index.ts'
 
 /** A bit for each QoS, without and with retain: see `publishBit`. */
 export type PublishMask = number
@@ -16,28 +16,29 @@ export const publishBit = (qos: number, retain: boolean): number => 1 << (retain
 
 /** Topics remembered for one client; beyond it the memory is emptied and fills again. */
 const TOPICS_MAX = 1024
-/** Topics from which on it pays to have the rules in a tree: each new one would be compared with all of them. */
-const TREE_FROM = 64
+/** Topics from which on it pays to have the rules in an index: each new one would be compared with all of them. */
+const INDEX_FROM = 64
 
 export class ClientRights {
   readonly #rules: readonly ClientRule[]
   readonly #fallback: boolean
   readonly #masks = new LazyMap<string, PublishMask>()
-  /** Made for a client that has many topics. */
-  #tree: RuleTree | undefined
+  /** Shared with the clients that have the same rules, or made for a client that has many topics. */
+  #index: RuleIndex | undefined
 
-  /** `rules` in their order; `fallback` is what holds where none matches. */
-  constructor(rules: readonly ClientRule[], fallback: boolean) {
+  /** `rules` in their order; `fallback` is what holds where none matches. `index`: of these rules, where there is one already. */
+  constructor(rules: readonly ClientRule[], fallback: boolean, index?: RuleIndex) {
     this.#rules = rules
     this.#fallback = fallback
+    this.#index = index
   }
 
   publishMask(topic: string): PublishMask {
     const known = this.#masks.get(topic)
     if (known !== undefined) return known
     if (this.#masks.size >= TOPICS_MAX) this.#masks.clear()
-    if (this.#masks.size >= TREE_FROM) this.#tree ??= new RuleTree(this.#rules)
-    const mask = this.#tree === undefined ? this.#decidePublish(topic) : this.#maskOf(this.#tree.find(topic))
+    if (this.#masks.size >= INDEX_FROM) this.#index ??= new RuleIndex(this.#rules)
+    const mask = this.#index === undefined ? this.#decidePublish(topic) : this.#maskOf(this.#index.find(topic))
     this.#masks.set(topic, mask)
     return mask
   }
@@ -55,13 +56,15 @@ export class ClientRights {
   maySubscribe(filter: string, qos: number, name = filter): boolean {
     const levels = filterLevels(filter)
     const whole = name === filter ? levels : filterLevels(name)
-    const rule = this.#rules.find((candidate) => decidesSubscribe(candidate, levels, whole, qos))
+    const isTopic = name === filter && !hasWildcard(filter)
+    const candidates = (isTopic ? this.#index?.find(filter) : undefined) ?? this.#rules
+    const rule = candidates.find((candidate) => decidesSubscribe(candidate, levels, whole, qos))
     return rule?.allows ?? this.#fallback
   }
 
   #decidePublish(topic: string, name = topic): PublishMask {
-    const isAbout = ({ publish, patterns }: ClientRule): boolean =>
-      publish && (patterns?.some(({ filter, isOfWay }) => matches(filter, isOfWay ? name : topic)) ?? true)
+    const isAbout = ({ patterns }: ClientRule): boolean =>
+      patterns?.some(({ filter, isOfWay }) => matches(filter, isOfWay ? name : topic)) ?? true
     return this.#maskOf(this.#rules, isAbout)
   }
 
@@ -70,7 +73,7 @@ export class ClientRights {
     let allowed = 0
     let open = PUBLISH_ALL
     for (const rule of rules) {
-      if (isAbout?.(rule) === false) continue
+      if (!rule.publish || isAbout?.(rule) === false) continue
       const decided = open & maskOf(rule)
       if (rule.allows) allowed |= decided
       open &= ~decided

@@ -2,7 +2,7 @@
 // Removes old records of single topics from a stored log, by age and by bytes, and whole topics. It walks the chunks that are new, or newly too old,
 // since its last round: topics of which nothing changes cost nothing.
 import { must } from '#base/assert'
-import { matches } from '#base/topic-filter'
+import { FilterList } from '#base/filter-list'
 import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from './key-layout.ts'
 import type { RunRemoval } from './run-removal.ts'
@@ -26,9 +26,9 @@ export class TopicRetention {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #removal: RunRemoval
-  #limits: readonly TopicLimits[] = []
-  /** Chunks before it are without what was too old, for each limit. */
-  #agedTo = new Map<TopicLimits, Position>()
+  #limits = new FilterList<TopicLimits>([])
+  /** Chunks before it are without what was too old, for each limit on age. */
+  #agedTo = new Map<number, Position>()
   /** The runs of each topic with a limit on bytes, in the chunks before `countedTo`. */
   #ledgers = new Map<number, RunLedger>()
   #countedTo: Position = 0
@@ -41,11 +41,11 @@ export class TopicRetention {
   }
 
   /** One round. Other limits than those of the last round begin anew. `stopped` is asked between steps. */
-  run(limits: readonly TopicLimits[], nowMs: number, stopped: () => boolean): Promise<void> {
+  run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
     return this.#machine.replacement.care(() => this.#run(limits, nowMs, stopped))
   }
 
-  async #run(limits: readonly TopicLimits[], nowMs: number, stopped: () => boolean): Promise<void> {
+  async #run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
     if (this.#machine.isPartial) {
       for (const topic of this.#machine.doomed.keys()) this.#forgetName(topic)
       return
@@ -59,8 +59,10 @@ export class TopicRetention {
       this.#countedTo = 0
     }
     for (const topic of [...this.#machine.doomed.keys()]) if (!stopped()) await this.#removeTopic(topic)
-    for (const limit of limits) if (limit.maxAgeMs > 0) await this.#removeOld(limit, nowMs - limit.maxAgeMs, stopped)
-    if (limits.some(({ maxBytes }) => maxBytes > 0)) await this.#removeExcess(stopped)
+    // One pass for each age, however many tables name it.
+    const agesMs = new Set(limits.items.map(({ maxAgeMs }) => maxAgeMs))
+    for (const maxAgeMs of agesMs) if (maxAgeMs > 0) await this.#removeOld(maxAgeMs, nowMs - maxAgeMs, stopped)
+    if (limits.items.some(({ maxBytes }) => maxBytes > 0)) await this.#removeExcess(stopped)
   }
 
   /**
@@ -116,17 +118,18 @@ export class TopicRetention {
     this.#store.writer.add([{ key: this.#store.log.keys.doomed(name), value: undefined }], 0)
   }
 
-  async #removeOld(limit: TopicLimits, olderThanMs: number, stopped: () => boolean): Promise<void> {
+  async #removeOld(maxAgeMs: number, olderThanMs: number, stopped: () => boolean): Promise<void> {
     while (!stopped()) {
       const { bound } = this.#removal
-      const chunks = await this.#store.log.chunks(this.#agedTo.get(limit) ?? this.#machine.start, bound, CHUNKS_STEP)
+      const chunks = await this.#store.log.chunks(this.#agedTo.get(maxAgeMs) ?? this.#machine.start, bound, CHUNKS_STEP)
       const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < olderThanMs && end <= bound)
       const last = old.at(-1)
       if (last === undefined) return
       const topicIds = new Set<number>()
-      for (const chunk of old) for (const topic of this.#topicsOf(chunk)) if (this.#limitOf(topic) === limit) topicIds.add(topic.id)
+      for (const chunk of old)
+        for (const topic of this.#topicsOf(chunk)) if (this.#limitOf(topic)?.maxAgeMs === maxAgeMs) topicIds.add(topic.id)
       await this.#removal.remove(old, topicIds)
-      this.#agedTo.set(limit, last.end)
+      this.#agedTo.set(maxAgeMs, last.end)
       if (old.length < CHUNKS_STEP) return
     }
   }
@@ -180,7 +183,7 @@ export class TopicRetention {
   }
 
   #limitOf(topic: Topic): TopicLimits | undefined {
-    return this.#limits.find(({ filter }) => matches(filter, topic.name))
+    return this.#limits.first(topic.name)
   }
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // How many nodes vote in which log of a cluster. All others have a copy too, which follows.
-import { matches } from '#base/topic-filter'
+import { FilterList } from '#base/filter-list'
 import type { LogDescription } from '#contract/client/engine-client'
 
 /** Of the stripes that are there from the beginning. Topics that are to have another number share stripes that come when they are needed. */
@@ -14,19 +14,19 @@ export interface TopicReplicas {
 
 export class ReplicaCounts {
   readonly #usual: number
-  #topics: readonly TopicReplicas[]
+  #topics: FilterList<TopicReplicas>
 
   constructor(usual: number, topics: readonly TopicReplicas[]) {
     this.#usual = usual
-    this.#topics = topics
+    this.#topics = new FilterList(topics)
   }
 
   setTopics(topics: readonly TopicReplicas[]): void {
-    this.#topics = topics
+    this.#topics = new FilterList(topics)
   }
 
   ofTopic(topic: string): number {
-    return this.#topics.find(({ filter }) => matches(filter, topic))?.replicas ?? this.#usual
+    return this.#topics.first(topic)?.replicas ?? this.#usual
   }
 
   /** A log of one topic follows the settings of that; a stripe has its number for good. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // How much is kept of which log. Stripes share the limits of the cluster; a log that belongs to one topic has those of its topic, or of the cluster, for itself.
-import { matches } from '#base/topic-filter'
+import { FilterList } from '#base/filter-list'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { Retention, type RetentionLimits } from '../log/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/segment-retention.ts'
@@ -22,7 +22,7 @@ interface OwnLimits extends Mutable {
 export class RetentionPlan {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   #cluster: RetentionLimits
-  #topics: readonly TopicLimits[]
+  #topics: FilterList<TopicLimits>
   /** Of one rocksdb stripe. */
   readonly #rocksdb: Mutable = { ...UNLIMITED }
   /** Of one segment stripe: their bytes are bounded together. */
@@ -35,7 +35,7 @@ export class RetentionPlan {
   constructor(cluster: RetentionLimits, topics: readonly TopicLimits[], metricsOf: (storage: StorageType) => StripeMetrics) {
     this.#metricsOf = metricsOf
     this.#cluster = cluster
-    this.#topics = topics
+    this.#topics = new FilterList(topics)
     this.#apply()
   }
 
@@ -45,7 +45,7 @@ export class RetentionPlan {
   }
 
   setTopics(topics: readonly TopicLimits[]): void {
-    this.#topics = topics
+    this.#topics = new FilterList(topics)
     this.#apply()
   }
 
@@ -112,7 +112,7 @@ export class RetentionPlan {
   }
 
   #fit(limits: OwnLimits): void {
-    const ofTopic = this.#topics.find(({ filter }) => matches(filter, limits.topic))
+    const ofTopic = this.#topics.first(limits.topic)
     limits.maxAgeMs = ofTopic?.maxAgeMs || this.#cluster.maxAgeMs
     limits.maxBytes = ofTopic?.maxBytes || this.#cluster.maxBytes
   }

@@ -3,6 +3,7 @@
 import type { Config } from '#base/config/schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { FilterList } from '#base/filter-list'
 import type { Metrics } from '#base/port/metrics'
 import type { LogId, Position, ReadRequest, StorageType } from '#contract/client/engine-client'
 import { type BlockedReader, BlockedReaders } from '../log/blocked-readers.ts'
@@ -46,7 +47,7 @@ export class Upkeep {
   /** Of the logs that are stored. */
   readonly #logs = new Map<LogId, LogCare>()
   readonly #blocked: BlockedReaders
-  #limits: readonly TopicLimits[]
+  #limits: FilterList<TopicLimits>
   #last: Promise<unknown> = Promise.resolve()
   #stopping = false
 
@@ -61,7 +62,7 @@ export class Upkeep {
   ) {
     this.#rounds = rounds
     this.#metricsOf = metricsOf
-    this.#limits = limits
+    this.#limits = new FilterList(limits)
     this.scrubber = new Scrubber(places, ports, createScrubberMetrics(ports.metrics))
     this.#blocked = new BlockedReaders(ports.clock)
     for (const machine of machines) this.add(machine)
@@ -96,7 +97,7 @@ export class Upkeep {
 
   /** Takes effect with the next round, or step. */
   setLimits(limits: readonly TopicLimits[]): void {
-    this.#limits = limits
+    this.#limits = new FilterList(limits)
   }
 
   async stop(): Promise<void> {

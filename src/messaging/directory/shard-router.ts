@@ -2,6 +2,7 @@
 // Which log a message goes to: decides between durable and memory storage (D3) and between a log of its own and a shared one (D2), topic settings
 // before those of the cluster.
 
+import { FilterList } from '#base/filter-list'
 import { matches } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
 import { type GuardOf, NO_LOG, type OnInvalid, type PayloadGuard, type Shard } from './shard.ts'
@@ -51,7 +52,8 @@ export class ShardRouter {
   readonly #guardOf: GuardOf | undefined
   #shards = new Map<string, Shard>()
   #olderShards = new Map<string, Shard>()
-  #topics: readonly TopicPolicy[]
+  #topics = new FilterList<TopicPolicy>([])
+  #limitsOffline = false
   /** Filters by their owner. */
   readonly #storedWhole = new Map<string, readonly string[]>()
   #wholeFilters: readonly string[] = []
@@ -62,7 +64,7 @@ export class ShardRouter {
     this.#store = store
     this.#cluster = cluster
     this.#guardOf = guardOf
-    this.#topics = topics
+    this.setTopics(topics)
   }
 
   /** Raised whenever shards may have to be placed elsewhere. */
@@ -72,7 +74,8 @@ export class ShardRouter {
 
   /** Takes effect at once, for shards that are in use too. A topic that moves to another log has an order within each of the two only. */
   setTopics(topics: readonly TopicPolicy[]): void {
-    this.#topics = topics
+    this.#topics = new FilterList(topics)
+    this.#limitsOffline = topics.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
     this.#version++
   }
 
@@ -103,18 +106,18 @@ export class ShardRouter {
 
   /** Some topics have limits on what clients that come back get. */
   get limitsOffline(): boolean {
-    return this.#topics.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
+    return this.#limitsOffline
   }
 
   /** Undefined when nothing is set for the topic. */
   offlineLimit(topic: string): OfflineLimit | undefined {
-    const own = this.#ownOf(topic)
+    const own = this.#topics.first(topic)
     if (own?.maxAge === undefined && own?.maxMessages === undefined) return undefined
     return { maxAge: own.maxAge ?? Number.POSITIVE_INFINITY, maxMessages: own.maxMessages ?? Number.POSITIVE_INFINITY }
   }
 
   policyOf(topic: string): TopicRules {
-    const own = this.#ownOf(topic)
+    const own = this.#topics.first(topic)
     const isWhole = this.#wholeFilters.some((filter) => matches(filter, topic))
     const storage = own?.storage ?? this.#cluster.storage
     return {
@@ -130,10 +133,6 @@ export class ShardRouter {
   /** What the server itself publishes, dead letters among it, is not looked at. */
   #guardFor(topic: string, { schema, onInvalid = 'reject' }: TopicPolicy): PayloadGuard | undefined {
     return schema === undefined || topic.startsWith('$') ? undefined : this.#guardOf?.(schema, onInvalid)
-  }
-
-  #ownOf(topic: string): TopicPolicy | undefined {
-    return this.#topics.find((candidate) => matches(candidate.filter, topic))
   }
 }
 

@@ -2,8 +2,9 @@
 // Topic rewrite: other topics and filters in place of those that clients name, by rules. Done before a topic is looked at for anything else, so that
 // access rules, storage and subscribers know the new one only. Of a name with a prefix ('$delayed/5/', '$share/group/') the rest is rewritten.
 import { must } from '#base/assert'
+import { FilterList } from '#base/filter-list'
 import { LinearRegex } from '#base/linear-regex'
-import { isValidFilter, matches } from '#base/topic-filter'
+import { isValidFilter } from '#base/topic-filter'
 import { isDelayedName } from './delayed-name.ts'
 import { hasPrefix } from './filter-name.ts'
 import { type ClientNames, Template } from './template.ts'
@@ -23,8 +24,8 @@ interface Rule {
 }
 
 export interface RewriteRules {
-  readonly publish: readonly Rule[]
-  readonly subscribe: readonly Rule[]
+  readonly publish: FilterList<Rule>
+  readonly subscribe: FilterList<Rule>
 }
 
 /** The regex looks at nothing longer; what is longer and meant by a rule is refused, since it may not pass by it. */
@@ -33,7 +34,7 @@ const TOPIC_BYTES_MAX = 0xffff
 
 export class TopicRewriter {
   readonly #levelsMax: number
-  #rules: RewriteRules = { publish: [], subscribe: [] }
+  #rules: RewriteRules = { publish: new FilterList([]), subscribe: new FilterList([]) }
 
   constructor(levelsMax: number, settings: readonly RewriteSetting[]) {
     this.#levelsMax = levelsMax
@@ -59,7 +60,7 @@ export class TopicRewriter {
           regex: must(LinearRegex.compile(regex), 'the configuration holds only patterns that compile'),
           to: new Template(to),
         }))
-    this.#rules = { publish: rulesFor('publish'), subscribe: rulesFor('subscribe') }
+    this.#rules = { publish: new FilterList(rulesFor('publish')), subscribe: new FilterList(rulesFor('subscribe')) }
   }
 
   /** The topic to publish to; undefined when the rules make none of it. */
@@ -82,9 +83,8 @@ export class TopicRewriter {
   }
 }
 
-function apply(rules: readonly Rule[], name: string, names: ClientNames): string | undefined {
-  for (const { filter, regex, to } of rules) {
-    if (!matches(filter, name)) continue
+function apply(rules: FilterList<Rule>, name: string, names: ClientNames): string | undefined {
+  for (const { regex, to } of rules.all(name)) {
     if (name.length > CHARACTERS_MAX) return undefined
     const groups = regex.match(name)
     if (groups !== undefined) return to.fill(names, groups)

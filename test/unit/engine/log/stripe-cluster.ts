@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One log on several nodes: consensus host, log files and stripe as in production, on simulated disks and a network that the test can cut.
 import assert from 'node:assert/strict'
+import { FilterList } from '#base/filter-list'
 import type { Ports } from '#base/port/ports'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -75,7 +76,11 @@ export class Replica {
 
   /** A round of the retention of topics. */
   async retainTopics(): Promise<void> {
-    await new TopicRetention(this.stripe.machine, new RunRemoval(this.stripe.machine, METRICS)).run([], this.clock.nowMs, () => false)
+    await new TopicRetention(this.stripe.machine, new RunRemoval(this.stripe.machine, METRICS)).run(
+      new FilterList([]),
+      this.clock.nowMs,
+      () => false,
+    )
   }
 
   async reclaim(): Promise<void> {
