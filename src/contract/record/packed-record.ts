@@ -20,6 +20,9 @@ export const NO_PRODUCER = 0
 export const SEQUENCE_MAX = 0x7fff_ffff
 export const PACKED_FIELDS_BYTES = 28
 
+/** The sequence that is so far after another one. */
+export const sequenceAfter = (sequence: number, distance: number): number => (sequence + distance) & SEQUENCE_MAX
+
 /** The last two bytes are zero: they are kept for the marks of transactions. */
 export function writePackedFields(bytes: Buffer, at: number, fields: PackedFields): void {
   bytes.writeUInt32BE(fields.count, at)

@@ -37,6 +37,8 @@ const OUTCOMES: readonly NumberedOutcome[] = [
   { kind: 'refused', reason: 'notLeader' },
   { kind: 'refused', reason: 'outOfOrder' },
   { kind: 'refused', reason: 'fenced' },
+  { kind: 'rejected', reason: 'sequence' },
+  { kind: 'rejected', reason: 'producer-epoch' },
 ]
 
 const APPENDED = 0

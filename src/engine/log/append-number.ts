@@ -27,6 +27,8 @@ export type NumberedOutcome =
   /** Certainly not stored. 'notLeader': another replica takes it. 'outOfOrder': one before it is missing. 'fenced': a later life of the node has written. */
   | { readonly kind: 'refused'; readonly reason: 'notLeader' | 'outOfOrder' | 'fenced' }
 
+export const NOT_LEADER: NumberedOutcome = { kind: 'refused', reason: 'notLeader' }
+
 const TRAILER_MAGIC = 0x524d514e // 'RMQN'
 const TRAILER_BYTES = ENTRY_ROOM_BYTES
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A batch on its way through the group of a log.
 import type { PlatformError } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { AppendOutcome, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { AppendNumber, NumberedOutcome } from './append-number.ts'
+import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
 import type { NumberedDone } from './numbered-appends.ts'
 
 /** Told once what became of a proposal, never before `propose` has returned, unless it is refused. */
@@ -44,7 +45,7 @@ export class Append implements ProposalWaiter {
   readonly number: AppendNumber | undefined
   readonly done: NumberedDone
   /** Later batches that hold duplicates of its records. */
-  followers: AppendDone[] | undefined
+  #followers: AppendDone[] | undefined
   readonly #owner: AppendOwner
 
   constructor(
@@ -76,10 +77,29 @@ export class Append implements ProposalWaiter {
     this.#owner.appendFailed(this, error)
   }
 
+  /** `done` is told its outcome too. */
+  follow(done: AppendDone): void {
+    this.#followers ??= []
+    this.#followers.push(done)
+  }
+
+  /** What its failure means for the batch. Certainly not stored is said only when it is certain (L11, L35). */
+  outcomeOf({ code }: PlatformError): NumberedOutcome {
+    if (this.number !== undefined && LEADER_CODES.has(code)) return NOT_LEADER
+    if (BUSY_CODES.has(code)) return { kind: 'rejected', reason: 'busy' }
+    if (code === ERROR_CODES.stopping) return { kind: 'rejected', reason: 'stopping' }
+    return code === ERROR_CODES.tooLarge ? { kind: 'rejected', reason: 'too-large' } : UNKNOWN
+  }
+
   settle(outcome: NumberedOutcome): void {
     this.done(outcome)
-    if (this.followers !== undefined) for (const done of this.followers) done(outcome.kind === 'refused' ? UNKNOWN : outcome)
+    if (this.#followers !== undefined) for (const done of this.#followers) done(outcome.kind === 'refused' ? UNKNOWN : outcome)
   }
 }
 
+export const later = <Outcome>(done: (outcome: Outcome) => void, outcome: Outcome): void => queueMicrotask(() => done(outcome))
+
 const UNKNOWN: AppendOutcome = { kind: 'unknown' }
+/** Another replica may take what was refused with these. */
+const LEADER_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.stopping])
+const BUSY_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.proposalDropped, ERROR_CODES.notLeader, ERROR_CODES.notReady])

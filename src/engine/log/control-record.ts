@@ -4,7 +4,7 @@
 //   control := magic u32 | version u8 | kind u8 | count u32 | item *
 //   item    := publisher u64 sequence u32       kind 1, release
 //            | publisher u64                    kind 2, forget
-//            | node u32 boot u64 number u64 base position u64 end u64   kind 3, written: all records of a numbered batch were known, here
+//            | node u32 boot u64 number u64 base position u64 end u64   kind 3, written: all records of a numbered batch were known, here, or it was rejected (writer-table.ts)
 //            | position u64                     kind 4, mark: the retained values of all records before it are in the metadata
 //            | publisher u64 sequence u32 epoch u64     kind 6, release on the connection of that epoch
 //            | node u32 holding u8 since u64      kind 7, hold: what the replica of a node has of the records (holding-table.ts): 0 whole, 1 newest, 2 filling

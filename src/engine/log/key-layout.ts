@@ -8,6 +8,7 @@
 //             | 'n' node u32                       the last numbers of a node that writes to the log; only in clusters
 //             | 'o' node u32                       a replica that has not all records; only in clusters of more engines than replicas
 //             | 'p' base position u64              a chunk: consecutive records of the log
+//             | 'q' producer u64                   the last batches of a producer (producer-table.ts)
 //             | 'r' topic id u32 base position u64 a run: the records of one topic within the chunk of that base
 //             | 's' publisher u64 sequence u32     a sequence that was not released
 //             | 's' publisher u64                  the newest epoch that the log has heard of
@@ -26,7 +27,7 @@
 //   topic    := id u32 | last position u64
 //
 // All integers are big-endian, so that keys sort as numbers do.
-import { prefixEnd, readUint64, writeUint64 } from '#base/bytes'
+import { prefixEnd, readUint64, uint64Bytes, writeUint64 } from '#base/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation, KvRange } from '#base/port/kv'
@@ -62,6 +63,7 @@ const KIND = {
   writer: 0x6e,
   holding: 0x6f,
   chunk: 0x70,
+  producer: 0x71,
   run: 0x72,
   sequence: 0x73,
   topic: 0x74,
@@ -130,6 +132,7 @@ export class LogKeys {
   readonly #holding: Buffer
   readonly #doomed: Buffer
   readonly #chunk: Buffer
+  readonly #producer: Buffer
   readonly #run: Buffer
   readonly #sequence: Buffer
   readonly #topic: Buffer
@@ -148,6 +151,7 @@ export class LogKeys {
     this.#holding = prefix(KIND.holding)
     this.#doomed = prefix(KIND.doomed)
     this.#chunk = prefix(KIND.chunk)
+    this.#producer = prefix(KIND.producer)
     this.#run = prefix(KIND.run)
     this.#sequence = prefix(KIND.sequence)
     this.#topic = prefix(KIND.topic)
@@ -202,6 +206,14 @@ export class LogKeys {
     this.#chunk.copy(key)
     writeUint64(key, base, PREFIX_BYTES)
     return key
+  }
+
+  producer(id: number): Buffer {
+    return Buffer.concat([this.#producer, uint64Bytes(id)])
+  }
+
+  get producers(): KvRange {
+    return { gte: this.#producer, lt: prefixEnd(this.#producer) }
   }
 
   run(topicId: number, base: Position): Buffer {
@@ -285,6 +297,7 @@ export const chunkBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYT
 /** Base position in the key of a run. */
 export const runBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 4)
 export const topicNameOf = (key: Buffer): string => key.toString('utf8', PREFIX_BYTES)
+/** In the key of a sequence, an epoch or a producer. */
 export const publisherOf = (key: Buffer): number => readUint64(key, PREFIX_BYTES)
 /** Undefined in the key of an epoch. */
 export const sequenceOf = (key: Buffer): number | undefined =>

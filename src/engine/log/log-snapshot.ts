@@ -39,7 +39,13 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotC
   const { gte, lt } = keysOfLog(log.log)
   const main = kv.iterate({ gte: keys.state, lt })
   // The index of keys comes before the state, and may be newer: what it has beyond the end is written again with its records.
-  const tables = [keys.writers, keys.holdings, keys.sequences, ...(content === 'names' ? [keys.allDoomed, keys.topics] : [])]
+  const tables = [
+    keys.writers,
+    keys.holdings,
+    keys.producers,
+    keys.sequences,
+    ...(content === 'names' ? [keys.allDoomed, keys.topics] : []),
+  ]
   const others = (hasRecords ? [{ gte, lt: keys.state }] : tables).map((range) => kv.iterate(range))
   const tablesIndex = applied()
   const close = async (): Promise<void> => {

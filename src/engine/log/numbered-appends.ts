@@ -84,6 +84,12 @@ export class NumberedAppends {
     return append
   }
 
+  /** The batch of this very `number` was not proposed after all. From now on none is taken that comes after it, although its outcome is told later. */
+  withdraw(number: AppendNumber): void {
+    const append = this.#underWay.get(number.node)?.find((other) => other.number === number)
+    if (append !== undefined) this.#end(append)
+  }
+
   /** A term begins: what was under way is in the log and known, or will not be. Each is still told its outcome. */
   clear(): void {
     this.#underWay.clear()

@@ -22,6 +22,7 @@ import {
   sequenceOf,
   topicNameOf,
 } from './key-layout.ts'
+import { decodeProducer, type Producer } from './producer-table.ts'
 import { decodeReference, type Reference } from './reference.ts'
 import type { Writer } from './writer-table.ts'
 
@@ -57,6 +58,7 @@ export interface StoredLogState {
   readonly sequences: readonly StoredSequence[]
   readonly epochs: readonly StoredEpoch[]
   readonly writers: readonly Writer[]
+  readonly producers: readonly Producer[]
   readonly holdings: readonly PartialReplica[]
   /** Topics that were removed, and the position before which their records still have to go. */
   readonly doomed: ReadonlyMap<string, Position>
@@ -113,12 +115,14 @@ export class StoredLog {
     }
     const writers: Writer[] = []
     for await (const { key, value } of this.#pairs(this.keys.writers)) writers.push(decodeWriter(key, value))
+    const producers: Producer[] = []
+    for await (const { key, value } of this.#pairs(this.keys.producers)) producers.push(decodeProducer(publisherOf(key), value))
     const holdings: PartialReplica[] = []
     for await (const { key, value } of this.#pairs(this.keys.holdings)) holdings.push(decodeHolding(key, value))
     const doomed = new Map<string, Position>()
     for await (const { key, value } of this.#pairs(this.keys.allDoomed)) doomed.set(topicNameOf(key), readUint64(value, 0))
     const lastAppendTimeMs = (await this.chunkUpTo(state.end))?.appendTimeMs ?? 0
-    return { state, topics: [...topics.values()], sequences, epochs, writers, holdings, doomed, lastAppendTimeMs }
+    return { state, topics: [...topics.values()], sequences, epochs, writers, producers, holdings, doomed, lastAppendTimeMs }
   }
 
   /** Positions in [from, to) of records of a topic whose key may be this one, ascending, at most `limit`. Some may be gone, or have another key of the same hash. */

@@ -26,6 +26,7 @@ import { type HoldingChange, HoldingTable } from './holding-table.ts'
 import { encodeHolding } from './key-layout.ts'
 import { KeyReads } from './key-reads.ts'
 import { installLogSnapshot, LOG_SNAPSHOT_FORMAT, type SnapshotContent, takeLogSnapshot } from './log-snapshot.ts'
+import { ProducerTable } from './producer-table.ts'
 import { RemovedRecords } from './removed-records.ts'
 import { Replacement } from './replacement.ts'
 import { RetainedView } from './retained-view.ts'
@@ -95,6 +96,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly storage: StorageType
   readonly sequences = new SequenceTable()
   readonly writers = new WriterTable()
+  readonly producers = new ProducerTable()
   readonly holdings: HoldingTable
   /** Topics that an operator has removed on all replicas: their records before the position go with the next round of retention. */
   readonly doomed = new Map<string, Position>()
@@ -210,6 +212,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     for (const { publisher, sequence, position } of sequences) this.sequences.set(publisher, sequence, position)
     for (const { publisher, epoch } of epochs) this.sequences.raiseEpoch(publisher, epoch)
     this.writers.restore(writers)
+    this.producers.restore(loaded.producers)
     this.holdings.restore(holdings)
     this.doomed.clear()
     for (const [topic, end] of doomed) this.doomed.set(topic, end)
@@ -358,7 +361,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#end = end
     this.#chain.add(data, 0, BATCH_HEADER_BYTES)
     this.#lastAppendTimeMs = batch.appendTimeMs
-    const operations = batch.hasSequences ? this.#remember(batch) : NOTHING
+    const noted = batch.hasPacked ? this.producers.note(batch, this.stored?.log.keys) : NOTHING
+    const operations = batch.hasSequences ? this.#remember(batch) : noted
     const number = entryNumberOf(data, batch.bytes.length)
     if (number !== undefined) this.writers.note(number, base, end)
     if (this.stored !== undefined) {

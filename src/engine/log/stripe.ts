@@ -2,22 +2,23 @@
 // The proposing side of one log: gives records their positions, drops those it has already (D14), and answers when they are committed.
 import { assert, must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
-import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId, Position, StorageType } from '#contract/client/engine-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { Append, type AppendDone, type AppendOwner, type ProposalWaiter, type Proposer } from './append.ts'
-import { type AppendNumber, type NumberedOutcome, numberedEntry } from './append-number.ts'
+import { Append, type AppendDone, type AppendOwner, later, type ProposalWaiter, type Proposer } from './append.ts'
+import { type AppendNumber, NOT_LEADER, numberedEntry } from './append-number.ts'
 import { ControlProposals } from './control-proposals.ts'
 import { encodeMark, encodeWritten } from './control-record.ts'
 import type { EntryReader } from './entry-batches.ts'
 import type { PartialReplica } from './holding-table.ts'
 import { NumberedAppends, type NumberedDone } from './numbered-appends.ts'
+import { ProducerAppends } from './producer-appends.ts'
 import { RetainedMark } from './retained-mark.ts'
 import { type Proposals, StripeMachine, type StripePorts, type StripeShare, VOID } from './stripe-machine.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 import { WaitingAppends } from './waiting-appends.ts'
-import type { WrittenPlace } from './writer-table.ts'
+import { outcomeAt, type Place } from './writer-table.ts'
 
 /** Why a log takes nothing: for good, or in the case of 'busy', for a while. */
 type Closed = 'busy' | 'stopping' | 'removed'
@@ -47,6 +48,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** Those of the term that this replica leads. */
   #inFlightOfTerm = 0
   readonly #numbered: NumberedAppends
+  readonly #producers: ProducerAppends
   /** Of a log that other nodes have replicas of. */
   readonly #mark: RetainedMark
   /** Told when none is in flight any more. */
@@ -62,6 +64,11 @@ export class Stripe implements Proposals, AppendOwner {
     this.#control = new ControlProposals(share.ports.clock, submit, () => this.#isShared)
     this.machine = new StripeMachine(log, storage, share, this)
     this.#numbered = new NumberedAppends(this.machine.writers)
+    const repeated = (count: number): void => {
+      share.ports.probe.reached('engine.append.producer-duplicate')
+      share.metrics.duplicates.add(count)
+    }
+    this.#producers = new ProducerAppends(share.ports.clock, { table: this.machine.producers, numbered: this.#numbered, submit, repeated })
     this.#mark = new RetainedMark(share.ports.clock, this.machine, (mark, failed) =>
       this.#control.propose(encodeMark(mark), () => {}, failed),
     )
@@ -104,7 +111,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   /** The log could not be created: what has waited is rejected, and what comes next waits again. */
   giveUp(reason: 'busy' | 'stopping' | 'removed'): void {
-    for (const { done } of this.#waiting?.take() ?? []) later(done, { kind: 'rejected', reason })
+    for (const { batch, done } of this.#waiting?.take() ?? []) this.#reject(batch, done, reason)
   }
 
   /** Refuses what comes from now on. */
@@ -150,7 +157,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   append(batch: RecordBatch, done: AppendDone): void {
     const refusal = this.#refusal()
-    if (refusal !== undefined) later(done, { kind: 'rejected', reason: refusal })
+    if (refusal !== undefined) this.#reject(batch, done, refusal)
     else if (this.#waiting !== undefined) this.#wait(this.#waiting, batch, done)
     else this.#appendNew(batch, done as NumberedDone, undefined)
   }
@@ -192,14 +199,17 @@ export class Stripe implements Proposals, AppendOwner {
   /** `number`: undefined for a batch of the only node that writes. Such a batch is never refused, only rejected. */
   #appendNew(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): void {
     if (batch.hasSequences) this.#appendOnce(batch, done, number)
-    else this.#propose(batch, done, number)
+    else if (!this.#producers.answers(batch, done, number)) this.#propose(batch, done, number)
   }
 
-  #answerStored({ base, end }: WrittenPlace, done: NumberedDone): void {
+  #answerStored(place: Place, done: NumberedDone): void {
     this.#ports.probe.reached('engine.append.again')
-    this.machine.retained.whenSettled(end, (retained) =>
-      later(done, retained === 'stored' ? { kind: 'appended', basePosition: base } : { kind: 'unknown' }),
-    )
+    this.machine.retained.whenSettled(place.end, (retained) => later(done, retained === 'stored' ? outcomeAt(place) : { kind: 'unknown' }))
+  }
+
+  #reject(batch: RecordBatch, done: AppendDone, reason: Closed): void {
+    this.#producers.missed(batch)
+    later(done, { kind: 'rejected', reason })
   }
 
   #refusal(): Closed | undefined {
@@ -209,7 +219,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   #wait(waiting: WaitingAppends, batch: RecordBatch, done: AppendDone): void {
     if (waiting.add(batch, done)) this.#onWaiting()
-    else later(done, { kind: 'rejected', reason: 'busy' })
+    else this.#reject(batch, done, 'busy')
   }
 
   /**
@@ -264,6 +274,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#term = term
     this.#inFlightOfTerm = 0
     this.#numbered.clear()
+    this.#producers.lead(term)
     this.#assigned = this.machine.end
     // Another leader's clock may have been ahead: the times of a log never fall.
     this.#lastAppendTimeMs = Math.max(this.#lastAppendTimeMs, this.machine.lastAppendTimeMs)
@@ -299,13 +310,15 @@ export class Stripe implements Proposals, AppendOwner {
   appendFailed(append: Append, error: PlatformError): void {
     this.#landed(append)
     if (this.#leading && append.term === this.#term) this.#giveBack(append)
-    const outcome = append.number !== undefined && LEADER_CODES.has(error.code) ? NOT_LEADER : outcomeOf(error)
-    queueMicrotask(() => append.settle(outcome))
+    if (append.number !== undefined) this.#numbered.withdraw(append.number)
+    if (error.code !== ERROR_CODES.tooLarge) this.#producers.missed(append.batch)
+    queueMicrotask(() => append.settle(append.outcomeOf(error)))
   }
 
-  #landed({ data, term }: Append): void {
-    this.#inFlight.delete(data)
-    if (term === this.#term) this.#inFlightOfTerm--
+  #landed(append: Append): void {
+    this.#inFlight.delete(append.data)
+    this.#producers.landed(append)
+    if (append.term === this.#term) this.#inFlightOfTerm--
     if (this.#inFlight.size === 0) this.#onDrained()
   }
 
@@ -328,6 +341,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#assigned = append.end
     this.#inFlight.set(data, append)
     this.#inFlightOfTerm++
+    this.#producers.proposed(append)
     this.#submit(data, append)
   }
 
@@ -411,8 +425,7 @@ export class Stripe implements Proposals, AppendOwner {
     for (const append of this.#inFlight.values()) {
       if (append.term !== this.#term || !originals.some((position) => position >= append.base && position < append.end)) continue
       left++
-      append.followers ??= []
-      append.followers.push(settle)
+      append.follow(settle)
     }
     const committed = originals.filter((position) => position < this.machine.end)
     if (committed.length > 0) {
@@ -446,20 +459,4 @@ export class Stripe implements Proposals, AppendOwner {
   }
 }
 
-const later = <Outcome>(done: (outcome: Outcome) => void, outcome: Outcome): void => queueMicrotask(() => done(outcome))
-
-const NOT_LEADER: NumberedOutcome = { kind: 'refused', reason: 'notLeader' }
-/** Another replica may take what was refused with these. */
-const LEADER_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.stopping])
-
 const CLOSED_CODES = { busy: ERROR_CODES.notReady, stopping: ERROR_CODES.stopping, removed: ERROR_CODES.notFound } as const
-
-const BUSY_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.proposalDropped, ERROR_CODES.notLeader, ERROR_CODES.notReady])
-
-/** What a failed proposal means for its batch. Certainly not stored is said only when it is certain (L11, L35). */
-function outcomeOf(error: PlatformError): AppendOutcome {
-  if (BUSY_CODES.has(error.code)) return { kind: 'rejected', reason: 'busy' }
-  if (error.code === ERROR_CODES.stopping) return { kind: 'rejected', reason: 'stopping' }
-  if (error.code === ERROR_CODES.tooLarge) return { kind: 'rejected', reason: 'too-large' }
-  return { kind: 'unknown' }
-}

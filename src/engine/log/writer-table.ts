@@ -1,18 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a log remembers of the nodes that write to it: the last numbers of each, and where their records are. Replicas that apply only take note, as the one
 // that led compared before it proposed. What is noted again changes nothing: a replica may begin with a table that is newer than the entries it applies.
-import type { Position } from '#contract/client/engine-client'
+import type { AppendOutcome, Position } from '#contract/client/engine-client'
 import type { EntryNumber } from './append-number.ts'
 
 /** A writer has no more batches than this on their way. */
 export const NUMBERS_KEPT = 8
 
-/** Where the records of a numbered batch are. */
-export interface WrittenPlace {
-  readonly number: number
+/** Where the records of a batch are. One that was rejected for what its producer says ends at 0, and has the reason for a base. */
+export interface Place {
   readonly base: Position
   readonly end: Position
 }
+
+export interface WrittenPlace extends Place {
+  readonly number: number
+}
+
+/** By their place here in entries and in the store: the order is never changed. */
+const REJECTIONS = ['sequence', 'producer-epoch'] as const
+
+export const placeOfRejection = (reason: (typeof REJECTIONS)[number]): Place => ({ base: REJECTIONS.indexOf(reason), end: 0 })
+
+export const outcomeAt = ({ base, end }: Place): AppendOutcome =>
+  end > 0 ? { kind: 'appended', basePosition: base } : { kind: 'rejected', reason: REJECTIONS[base] ?? 'sequence' }
 
 export interface Writer {
   readonly node: number

@@ -11,6 +11,7 @@ import { composeEngine } from '../../../roles/compose/engine.ts'
 import { SimFailure } from '../world.ts'
 import type { EngineSettings } from './engine-configuration.ts'
 import type { FakeMeta } from './fake-meta.ts'
+import { NESTED_FORMAT } from './workload/packed-actor.ts'
 
 export interface EngineProgram {
   readonly components: readonly Component[]
@@ -30,6 +31,7 @@ export function composeEngineProgram(given: Ports, settings: EngineSettings, met
     windowBytesMax: 2 * uncommittedBytesMax,
   })
   const engine = composeEngine(ports, configOf(settings), host, meta.forProcess(ports.clock), segments)
+  engine.useFormat(NESTED_FORMAT)
   return { components: [host, engine], engine }
 }
 

@@ -16,6 +16,7 @@ import { EngineNode, type EngineProcess } from './engine-node.ts'
 import { FakeMeta } from './fake-meta.ts'
 import type { EngineActor } from './workload/engine-actor.ts'
 import { FollowerActor } from './workload/follower-actor.ts'
+import { PackedActor } from './workload/packed-actor.ts'
 import { ProducerActor } from './workload/producer-actor.ts'
 import { ReaderActor } from './workload/reader-actor.ts'
 import { RemoverActor } from './workload/remover-actor.ts'
@@ -103,6 +104,7 @@ export class EngineSimulation {
     for (let at = 1; at <= workload.producers; at++) this.#actors.push(new ProducerActor(surroundings, random.stream(`producer ${at}`), at))
     for (let at = 1; at <= workload.sequencers; at++)
       this.#actors.push(new SequenceActor(surroundings, random.stream(`sequencer ${at}`), 100 + at))
+    for (let at = 1; at <= workload.packers; at++) this.#actors.push(new PackedActor(surroundings, random.stream(`packer ${at}`), at))
     for (let at = 1; at <= workload.readers; at++)
       this.#readers.push(new ReaderActor(surroundings, random.stream(`reader ${at}`), workload.actionMs))
     this.#actors.push(...this.#readers, new FollowerActor(surroundings, random.stream('follower')))

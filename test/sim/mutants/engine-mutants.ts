@@ -86,6 +86,14 @@ const PLANTED: readonly EngineMutant[] = [
     seedFirst: 5,
   },
   {
+    name: 'engine-forgets-producers-with-a-restart',
+    rule: 'D-803 L31',
+    file: `${LOG}/stripe-machine.js`,
+    from: 'this.producers.restore(loaded.producers);',
+    to: '',
+    seedFirst: 1,
+  },
+  {
     name: 'duplicate-of-a-record-in-flight-is-appended',
     rule: 'D14 L31',
     file: `${LOG}/stripe.js`,

@@ -33,12 +33,12 @@ export class TopicPlan {
     this.#independent = independent
   }
 
-  /** A log that is written to, and some of its topics. `durable`: not one in memory. */
-  drawTarget(random: SimRandom, process: EngineProcess, durable: boolean): Target {
+  /** A log that is written to, and some of its topics. `durable`: not one in memory. `mayBeOwn`: now and then one that belongs to a topic. */
+  drawTarget(random: SimRandom, process: EngineProcess, durable: boolean, mayBeOwn = this.#independent): Target {
     const storage = random.pick(durable ? this.#storages.filter((type) => type !== 'memory') : this.#storages)
     const topic = random.pick(this.topics)
     const { engine } = process
-    const id = engine.logOf(storage, topic, this.#independent && random.chance(0.3) ? 'independent' : 'shared')
+    const id = engine.logOf(storage, topic, mayBeOwn && random.chance(0.3) ? 'independent' : 'shared')
     const log = must(this.#node.log(process, id), 'a log that is told is there')
     const topics = [topic]
     if (log.topic === undefined)

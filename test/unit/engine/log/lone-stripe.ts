@@ -10,6 +10,7 @@ import { TailBudget } from '../../../../src/engine/log/tail.ts'
 import { Unpacker } from '../../../../src/engine/log/unpacker.ts'
 import { FakeMeta, ManualClock } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
+import { JsonFormat } from '../packed-samples.ts'
 
 export interface LoneStripeOptions {
   readonly storage: StorageType
@@ -47,6 +48,8 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     ((reason: Error): never => {
       throw reason
     })
+  const unpacker = new Unpacker()
+  unpacker.format = new JsonFormat()
   return new Stripe(0, storage, {
     ports: {
       kv: options.kv ?? new ModelKv(),
@@ -61,7 +64,7 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     budget: new TailBudget(options.tailBytes ?? 1 << 20, () => {}),
     chunkBuilder: storage === 'segment' ? new ReferenceBuilder() : new ChunkBuilder(),
     entryCache: new EntryCache(1 << 20),
-    unpacker: new Unpacker(),
+    unpacker,
     backlogBytesMax: 1 << 24,
     keepsRecords: true,
     node: options.node,

@@ -5,18 +5,22 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { settled } from '../engine-node.ts'
 import { type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
+import { TestLane, TestProducer } from './test-producer.ts'
 import { TestWriter } from './test-writer.ts'
 
 const STEPS = 120
 const SEEDS = Number(process.env['SEEDS'] ?? 6)
 const FIRST_SEED = Number(process.env['SEED'] ?? 1)
 
-async function live(storage: StoredType, seed: number): Promise<void> {
+/** `producerCount`: producers of packed records beside the writers. */
+async function live(storage: StoredType, seed: number, producerCount: number): Promise<void> {
   const cluster = new StripeCluster(storage, seed)
   const { random } = cluster
   for (const id of [1, 2, 3]) cluster.begin(id, random.range(0, 5000))
   await cluster.led()
   const writers = [1, 2, 3].map((node) => new TestWriter(node))
+  const producers = Array.from({ length: producerCount }, (_, at) => new TestProducer(at + 1))
+  const lanes = [11, 12].map((node) => new TestLane(node))
   let down: Replica | undefined
   const steps: readonly (readonly [weight: number, step: () => Promise<void> | void])[] = [
     [60, () => writers[random.range(0, 2)]?.append(cluster)],
@@ -57,6 +61,8 @@ async function live(storage: StoredType, seed: number): Promise<void> {
     })
     await step?.[1]()
     for (const writer of writers) writer.send(cluster)
+    for (const producer of producers) producer.produce(cluster)
+    produce(cluster, producers, lanes)
     if (random.chance(0.6)) await cluster.pass()
   }
   cluster.wire.heal()
@@ -66,10 +72,18 @@ async function live(storage: StoredType, seed: number): Promise<void> {
   await joined(cluster, leader)
   await cluster.until(() => {
     for (const writer of writers) writer.send(cluster)
-    return writers.every(({ isIdle }) => isIdle)
+    produce(cluster, producers, lanes)
+    return [...writers, ...producers].every(({ isIdle }) => isIdle) && lanes.every(({ lane }) => lane.isEmpty)
   }, 'every batch is answered')
   await cluster.agreed()
-  await judge(cluster, writers)
+  await judge(cluster, writers, producers)
+}
+
+/** Each lane goes to any replica that believes it leads: one that is cut off has a table that is out of date. */
+function produce(cluster: StripeCluster, producers: readonly TestProducer[], lanes: readonly TestLane[]): void {
+  const leading = [...cluster.replicas.values()].filter(({ stripe }) => stripe.leading)
+  for (const [at, lane] of lanes.entries()) lane.direct(leading[at % leading.length])
+  for (const producer of producers) producer.send(cluster, lanes)
 }
 
 /** While batches are on their way: the others may have them, and the leader can't answer. */
@@ -98,7 +112,7 @@ async function joined(cluster: StripeCluster, leader: Replica): Promise<void> {
   }
 }
 
-async function judge(cluster: StripeCluster, writers: readonly TestWriter[]): Promise<void> {
+async function judge(cluster: StripeCluster, writers: readonly TestWriter[], producers: readonly TestProducer[]): Promise<void> {
   const replicas = [...cluster.replicas.values()]
   const byPosition = new Map<number, string>()
   for (const { id, stripe, told } of replicas) {
@@ -122,6 +136,7 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[]): Pr
   const [first, ...others] = replicas.map(({ stripe: { machine } }) => ({
     end: machine.end,
     writers: machine.writers.all(),
+    producers: machine.producers.all(),
     sequences: [1, 2, 3].map((node) =>
       machine.sequences.committed(node, machine.end).map((sequence) => [sequence, machine.sequences.position(node, sequence)]),
     ),
@@ -130,6 +145,13 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[]): Pr
   const payloads = [...byPosition.values()].map((line) => line.split(' ')[2])
   assert.equal(new Set(payloads).size, payloads.length, 'nothing is stored twice')
   const kept = Math.min(...replicas.map(({ stripe }) => stripe.machine.start))
+  for (const { id, all } of producers)
+    for (const [index, { base = -1, values, firstSequence }] of all.entries()) {
+      assert.ok(base > (all[index - 1]?.base ?? -1), `the batches of producer ${id} are in their order`)
+      for (const [at, value] of values.entries())
+        if (base + at >= kept)
+          assert.equal(byPosition.get(base + at)?.split(' ')[2], value, `message ${firstSequence + at} of producer ${id}`)
+    }
   for (const { node, all } of writers) {
     let before = -1
     for (const { number, payloads: sent, base, isGivenUp } of all) {
@@ -148,5 +170,6 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[]): Pr
 
 for (const storage of ['rocksdb', 'segment'] as const)
   describe(`random lives of a replicated log of type ${storage}`, () => {
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) test(`seed ${seed}`, () => live(storage, seed))
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) test(`seed ${seed}`, () => live(storage, seed, 0))
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 2; seed++) test(`seed ${seed}, with producers`, () => live(storage, seed, 2))
   })

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+// The leader's side of producers: compares the sequence of each batch with what the log remembers and with what is in flight, and answers the batches that are not to be stored.
+import type { Clock } from '#base/port/clock'
+import type { AppendOutcome } from '#contract/client/engine-client'
+import { type PackedFields, sequenceAfter } from '#contract/record/packed-record'
+import type { RecordBatch } from '#contract/record/record-batch'
+import { type Append, later, type ProposalWaiter } from './append.ts'
+import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
+import { encodeWritten } from './control-record.ts'
+import { MissingBatches } from './missing-batches.ts'
+import type { NumberedAppends, NumberedDone } from './numbered-appends.ts'
+import { type ProducedBatch, type ProducerTable, producerFieldsOf } from './producer-table.ts'
+import { outcomeAt, type Place, placeOfRejection } from './writer-table.ts'
+
+/** The log that is led. */
+export interface ProducersLog {
+  readonly table: ProducerTable
+  readonly numbered: NumberedAppends
+  submit(data: Buffer, waiter: ProposalWaiter): void
+  /** So many messages came again. */
+  repeated(count: number): void
+}
+
+interface InFlight extends ProducedBatch {
+  readonly epoch: number
+  readonly append: Append
+}
+
+/** 'next': it is to be proposed. 'early': a batch before it is missing, and is expected. Otherwise the batch that it repeats. */
+type Verdict = 'next' | 'early' | 'sequence' | 'producer-epoch' | ProducedBatch | InFlight
+
+export class ProducerAppends {
+  readonly #log: ProducersLog
+  readonly #missing: MissingBatches
+  /** By producer, in the order in which they were proposed in this term. */
+  readonly #inFlight = new Map<number, InFlight[]>()
+  #term = 0
+
+  constructor(clock: Clock, log: ProducersLog) {
+    this.#log = log
+    this.#missing = new MissingBatches(clock)
+  }
+
+  /** A term begins: what was in flight is in the table, or will never be. */
+  lead(term: number): void {
+    this.#term = term
+    this.#inFlight.clear()
+  }
+
+  /** False for a batch that is to be proposed. Any other is answered, never before this has returned. */
+  answers(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): boolean {
+    const fields = producerFieldsOf(batch)
+    const verdict = fields === undefined ? 'next' : this.#judge(fields)
+    if (verdict === 'next') return false
+    if (verdict === 'early') this.#refuse(number, done, BUSY)
+    else if (typeof verdict === 'string') this.#answer(placeOfRejection(verdict), done, number)
+    else {
+      this.#log.repeated(verdict.count)
+      if ('append' in verdict && number === undefined) verdict.append.follow(done)
+      else this.#answer({ base: verdict.base, end: verdict.base + verdict.count }, done, number)
+    }
+    return true
+  }
+
+  proposed(append: Append): void {
+    const fields = producerFieldsOf(append.batch)
+    if (fields === undefined) return
+    const { producer, producerEpoch: epoch, firstSequence, count } = fields
+    const inFlight = this.#inFlight.get(producer) ?? []
+    inFlight.push({ epoch, firstSequence, count, base: append.base, append })
+    this.#inFlight.set(producer, inFlight)
+  }
+
+  /** The proposal is committed, and so in the table, or has failed. */
+  landed(append: Append): void {
+    const producer = producerFieldsOf(append.batch)?.producer
+    if (producer === undefined) return
+    const left = this.#inFlight.get(producer)?.filter((other) => other.append !== append) ?? []
+    if (left.length === 0) this.#inFlight.delete(producer)
+    else this.#inFlight.set(producer, left)
+  }
+
+  /** The log could not take the batch for now. */
+  missed(batch: RecordBatch): void {
+    const fields = producerFieldsOf(batch)
+    if (fields !== undefined) this.#missing.note(fields)
+  }
+
+  #judge(fields: PackedFields): Verdict {
+    const { producer, producerEpoch, firstSequence, count } = fields
+    const overtakes = this.#missing.overtakes(fields)
+    const stored = this.#log.table.get(producer)
+    const inFlight = this.#inFlight.get(producer) ?? []
+    const epoch = inFlight.at(-1)?.epoch ?? stored?.epoch
+    if (epoch === undefined) return overtakes ? 'early' : 'next'
+    if (producerEpoch < epoch) return 'producer-epoch'
+    if (producerEpoch > epoch) return firstSequence === 0 ? 'next' : 'sequence'
+    const batches = [...(stored?.epoch === epoch ? stored.batches : []), ...inFlight.filter((batch) => batch.epoch === epoch)]
+    const original = batches.find((batch) => batch.firstSequence === firstSequence && batch.count === count)
+    const last = batches.at(-1) as ProducedBatch
+    return original ?? (firstSequence === sequenceAfter(last.firstSequence, last.count) ? 'next' : 'sequence')
+  }
+
+  /**
+   * In a cluster the answer is an entry first (D-804). It is committed only after the batch that is repeated, and only if this replica still leads, so that its table is
+   * not out of date; and the next leader knows the number, which lies between those of stored batches.
+   */
+  #answer(place: Place, done: NumberedDone, number: AppendNumber | undefined): void {
+    if (number === undefined) later(done, outcomeAt(place))
+    else
+      this.#log.submit(encodeWritten({ ...number, ...place }), {
+        term: this.#term,
+        committed: () => done(outcomeAt(place)),
+        failed: () => this.#refuse(number, done, NOT_LEADER),
+      })
+  }
+
+  #refuse(number: AppendNumber | undefined, done: NumberedDone, outcome: NumberedOutcome): void {
+    if (number !== undefined) this.#log.numbered.withdraw(number)
+    later(done, outcome)
+  }
+}
+
+const BUSY: AppendOutcome = { kind: 'rejected', reason: 'busy' }

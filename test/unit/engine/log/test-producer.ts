@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// A producer that numbers its packed records, and sends each through any node until it is acknowledged, whatever has become of the copies before.
+import assert from 'node:assert/strict'
+import type { AppendOutcome } from '#contract/client/engine-client'
+import { AppendLane } from '../../../../src/engine/cluster/append-lane.ts'
+import { packedBatch } from '../packed-samples.ts'
+import type { Replica, StripeCluster } from './stripe-cluster.ts'
+
+const WINDOW = 5
+/** Steps after which a batch without an answer is sent again. */
+const PATIENCE = 6
+
+/** The way of one node's batches to whoever leads, as in production. Stuck lanes are not given up. */
+export class TestLane {
+  readonly lane: AppendLane
+  #target: { readonly replica: Replica; readonly term: number } | undefined
+
+  constructor(node: number) {
+    this.lane = new AppendLane(0, 1, (_log, number, batch, answer) =>
+      this.#target?.replica.stripe.appendNumbered({ node, ...number }, batch.copy(), answer),
+    )
+  }
+
+  /** Turns to a replica that believes it leads. */
+  direct(replica: Replica | undefined): void {
+    if (replica === undefined || (replica === this.#target?.replica && replica.group.term === this.#target.term && !this.lane.isHeld))
+      return
+    this.#target = { replica, term: replica.group.term }
+    this.lane.begin()
+  }
+}
+
+export interface Produced {
+  readonly firstSequence: number
+  readonly values: readonly string[]
+  base?: number
+  /** Copies without an answer. */
+  open: number
+  waited: number
+}
+
+export class TestProducer {
+  readonly id: number
+  readonly all: Produced[] = []
+  #sequence = 0
+
+  constructor(id: number) {
+    this.id = id
+  }
+
+  get isIdle(): boolean {
+    return this.all.every(({ base }) => base !== undefined)
+  }
+
+  /** One more batch, if there is room. A log that does not know the producer takes whatever comes first, so the first batch goes alone. */
+  produce({ random }: StripeCluster): void {
+    const first = this.all.findIndex(({ base }) => base === undefined)
+    if (first === 0 || (first > 0 && this.all.length - first === WINDOW)) return
+    const values = Array.from({ length: random.range(1, 4) }, (_, at) =>
+      `${this.id}/${this.#sequence + at}`.padEnd(random.range(20, 300), '.'),
+    )
+    this.all.push({ firstSequence: this.#sequence, values, open: 0, waited: 0 })
+    this.#sequence += values.length
+  }
+
+  send({ random }: StripeCluster, lanes: readonly TestLane[]): void {
+    const { lane } = random.pick(lanes)
+    for (const [at, produced] of this.all.entries()) {
+      if (produced.base !== undefined || (produced.open > 0 && ++produced.waited < PATIENCE)) continue
+      const isAhead = at > 0 && this.all[at - 1]?.base === undefined
+      const texts = produced.values.map((value) => `key=${value}`)
+      produced.open++
+      produced.waited = 0
+      const batch = packedBatch('t/packed', texts, { producer: this.id, firstSequence: produced.firstSequence })
+      lane.append(batch, (outcome) => this.#answered(produced, isAhead, outcome), 0)
+    }
+  }
+
+  #answered(produced: Produced, isAhead: boolean, outcome: AppendOutcome): void {
+    produced.open--
+    if (outcome.kind === 'appended') {
+      assert.equal(outcome.basePosition, produced.base ?? outcome.basePosition, 'each answer names the same place')
+      produced.base = outcome.basePosition
+    } else if (outcome.kind === 'rejected' && outcome.reason === 'sequence')
+      assert.ok(isAhead || produced.base !== undefined, `batch ${produced.firstSequence} of producer ${this.id} is next, and is rejected`)
+  }
+}
