@@ -9,6 +9,7 @@ import { KafkaListener } from './connection/kafka-listener.ts'
 import type { KafkaContext } from './context.ts'
 import type { Service } from './service.ts'
 import { topicServices } from './topic/request/topic-services.ts'
+import { topicSideOf } from './topic/topic-side.ts'
 import { Topics } from './topic/topics.ts'
 
 export interface KafkaParts {
@@ -32,8 +33,9 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
   }
   const brokers = new LiveBrokers(context)
   const topics = new Topics(context)
+  const topicSide = topicSideOf(context, topics, brokers)
 
-  const services: Service[] = [...topicServices(context, topics, brokers)]
+  const services: Service[] = [...topicServices(topicSide)]
 
   return {
     components: [settings, topics, brokers, new KafkaListener(context, brokers, services)],

@@ -60,6 +60,7 @@ export const KAFKA_ERROR = Object.freeze({
   unreleasedInstanceId: 111,
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,
+  mismatchedEndpointType: 114,
   invalidRegularExpression: 128,
 } as const)
 

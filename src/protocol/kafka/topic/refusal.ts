@@ -17,6 +17,8 @@ export class Refusal {
 export const unknownTopic = (name: string): Refusal =>
   new Refusal(KAFKA_ERROR.unknownTopicOrPartition, `There is no topic '${excerpt(name)}'.`)
 
+export const unknownTopicId = (): Refusal => new Refusal(KAFKA_ERROR.unknownTopicId, 'There is no topic with this id.')
+
 export const notAuthorized = (): Refusal => new Refusal(KAFKA_ERROR.topicAuthorizationFailed, 'Authorization failed.')
 
 /** A failure of the metadata or of a log becomes a timeout: the work may have been done or not, which is what clients take that code for. */

@@ -6,7 +6,7 @@ import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import { excerpt, Refusal, unknownTopic } from './refusal.ts'
+import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
 import { changeSettings, type SettingChange } from './setting/topic-settings.ts'
 import type { Decision, TopicEntries, TopicEntry, TopicTable } from './topic-table.ts'
 
@@ -102,7 +102,7 @@ export class TopicChanges {
     const outcome = await this.#table.change(name, (entries) => {
       const entry = entries.get(name)
       if (entry === undefined) return this.#missing(name)
-      return id === undefined || id === entry.id ? undefined : new Refusal(KAFKA_ERROR.unknownTopicId, 'There is no topic with this id.')
+      return id === undefined || id === entry.id ? undefined : unknownTopicId()
     })
     if (outcome instanceof Refusal) return outcome
     this.#logger.log('info', 'topic removed', { topic: name })

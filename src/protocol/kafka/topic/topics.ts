@@ -115,6 +115,12 @@ export class Topics implements KafkaTopics, Component {
     return this.#context.partitions.create(partitionOf(topic, partition), this.#byId.get(topic.id)?.replicas)
   }
 
+  /** About how many bytes a partition takes on this node. A view takes none of its own. */
+  bytesOf(topic: KafkaTopic, partition: number): number {
+    const log = topic.filter === undefined ? this.logOf(topic, partition) : undefined
+    return log === undefined ? 0 : this.#context.partitions.bytesOf(log)
+  }
+
   #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
     const among = this.#context.shared.store.logs()
     if (among !== this.#viewLogs.among) this.#viewLogs = { among, byView: new Map() }

@@ -6,9 +6,9 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { checkName } from '../topic-changes.ts'
+import { controllerOf, type TopicSide } from '../topic-side.ts'
 import type { KnownTopic } from '../topics.ts'
 import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED, topicOperations } from './operations.ts'
-import { controllerOf, type TopicSide } from './topic-side.ts'
 
 export const METADATA = api(
   { name: 'Metadata', key: 3, versions: [0, 12], flexibleFrom: 9 },

@@ -1,13 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // The requests about topics, their settings and the cluster.
-import type { Brokers } from '../../cluster/brokers.ts'
-import type { KafkaContext } from '../../context.ts'
 import type { Service } from '../../service.ts'
-import { PartitionPlaces } from '../partition-places.ts'
-import type { Topics } from '../topics.ts'
+import type { TopicSide } from '../topic-side.ts'
+import { alterConfigsService, incrementalAlterConfigsService } from './alter-configs.ts'
+import { createPartitionsService, createTopicsService } from './create-topics.ts'
+import { deleteRecordsService } from './delete-records.ts'
+import { deleteTopicsService } from './delete-topics.ts'
+import { describeClusterService, describeLogDirsService, listPartitionReassignmentsService } from './describe-cluster.ts'
+import { describeConfigsService } from './describe-configs.ts'
 import { metadataService } from './metadata.ts'
 
-export function topicServices(context: KafkaContext, topics: Topics, brokers: Brokers): readonly Service[] {
-  const side = { context, topics, brokers, places: new PartitionPlaces(context, topics, brokers) }
-  return [metadataService(side)]
-}
+export const topicServices = (side: TopicSide): readonly Service[] => [
+  metadataService(side),
+  createTopicsService(side),
+  createPartitionsService(side),
+  deleteTopicsService(side),
+  deleteRecordsService(side),
+  describeConfigsService(side),
+  alterConfigsService(side),
+  incrementalAlterConfigsService(side),
+  describeClusterService(side),
+  describeLogDirsService(side),
+  listPartitionReassignmentsService(),
+]

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// AlterConfigs, which replaces all settings of a topic, and IncrementalAlterConfigs, which changes those that it names.
+import { api } from '../../codec/api.ts'
+import { bool, int8, int16, int32, list, nullableString, string } from '../../codec/field.ts'
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { type Rights, type Service, serve } from '../../service.ts'
+import { Refusal } from '../refusal.ts'
+import type { SettingChange } from '../setting/topic-settings.ts'
+import type { TopicSide } from '../topic-side.ts'
+import { checkManager, eachOnce, errorOf } from './outcomes.ts'
+import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
+
+const RESPONSE = { throttleMs: int32.or(0), resources: list({ error: int16, message: nullableString, type: int8, name: string }) }
+
+export const ALTER_CONFIGS = api(
+  { name: 'AlterConfigs', key: 33, versions: [0, 2], flexibleFrom: 2 },
+  { resources: list({ type: int8, name: string, settings: list({ name: string, value: nullableString }) }), validateOnly: bool.or(false) },
+  RESPONSE,
+)
+
+export const INCREMENTAL_ALTER_CONFIGS = api(
+  { name: 'IncrementalAlterConfigs', key: 44, versions: [0, 1], flexibleFrom: 1 },
+  {
+    resources: list({ type: int8, name: string, settings: list({ name: string, operation: int8, value: nullableString }) }),
+    validateOnly: bool.or(false),
+  },
+  RESPONSE,
+)
+
+/** By their numbers. */
+const OPERATIONS = ['set', 'delete', 'append', 'subtract'] as const
+
+interface Alteration extends Resource {
+  readonly changes: readonly SettingChange[] | Refusal
+}
+
+export const alterConfigsService = (side: TopicSide): Service =>
+  serve(ALTER_CONFIGS, ({ resources, validateOnly }, { caller }) => {
+    const alterations = resources.map(({ type, name, settings }) => ({
+      type,
+      name,
+      changes: settings.map((setting): SettingChange => ({ ...setting, operation: setting.value === null ? 'delete' : 'set' })),
+    }))
+    return alterAll(side, caller.rights, alterations, { validateOnly, replacesAll: true })
+  })
+
+export const incrementalAlterConfigsService = (side: TopicSide): Service =>
+  serve(INCREMENTAL_ALTER_CONFIGS, ({ resources, validateOnly }, { caller }) => {
+    const alterations = resources.map(({ type, name, settings }) => ({ type, name, changes: changesOf(settings) }))
+    return alterAll(side, caller.rights, alterations, { validateOnly, replacesAll: false })
+  })
+
+function changesOf(settings: readonly { name: string; operation: number; value: string | null }[]): readonly SettingChange[] | Refusal {
+  const changes: SettingChange[] = []
+  for (const { name, operation: code, value } of settings) {
+    const operation = OPERATIONS[code]
+    if (operation === undefined) return new Refusal(KAFKA_ERROR.invalidRequest, `Unknown config operation ${code}.`)
+    if (value === null && operation !== 'delete')
+      return new Refusal(KAFKA_ERROR.invalidRequest, `Null value not supported for ${operation}.`)
+    changes.push({ name, operation, value })
+  }
+  return changes
+}
+
+async function alterAll(
+  side: TopicSide,
+  rights: Rights,
+  alterations: readonly Alteration[],
+  options: { readonly validateOnly: boolean; readonly replacesAll: boolean },
+) {
+  const alter = async ({ type, name, changes }: Alteration): Promise<unknown> => {
+    if (changes instanceof Refusal) return changes
+    if (type === RESOURCE.broker) return checkBrokerHas(side, name, changes)
+    if (type !== RESOURCE.topic) return unknownResource(type)
+    return checkManager(rights, side.topics, name) ?? (await side.topics.changes.alter(name, changes, options))
+  }
+  const outcomes = await eachOnce(alterations, keyOfResource, alter, 'Each resource must appear at most once.')
+  return { resources: outcomes.map(([{ type, name }, outcome]) => ({ ...errorOf(outcome), type, name })) }
+}
+
+/** Brokers are not changed this way. A tool that declares what holds already, under the name for brokers or for topics, is not refused. */
+function checkBrokerHas(side: TopicSide, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
+  const settings = brokerSettings(side, broker)
+  if (settings instanceof Refusal) return settings
+  const inForce = new Map([...settings, ...side.settings.ofTopic({}, true)].map(({ name, value }) => [name, value]))
+  const holds = ({ name, operation, value }: SettingChange): boolean =>
+    operation === 'delete' || (operation === 'set' && inForce.get(name) === value)
+  if (changes.every(holds)) return undefined
+  return new Refusal(KAFKA_ERROR.policyViolation, 'Brokers are set in the configuration of RobustMQ, sections [kafka] and [engine].')
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// CreateTopics and CreatePartitions.
+import { api, type RequestOf } from '../../codec/api.ts'
+import { array, bool, int8, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { type Service, serve } from '../../service.ts'
+import { notAuthorized, Refusal } from '../refusal.ts'
+import { checkName, type NewTopic } from '../topic-changes.ts'
+import type { TopicSide } from '../topic-side.ts'
+import { checkAssignments, invalidAssignment } from './assignments.ts'
+import { checkManager, eachOnce, errorOf } from './outcomes.ts'
+
+/** In place of a number of partitions or replicas. */
+const USUAL = -1
+
+export const CREATE_TOPICS = api(
+  { name: 'CreateTopics', key: 19, versions: [0, 7], flexibleFrom: 5 },
+  {
+    topics: list({
+      name: string,
+      partitionCount: int32.or(USUAL),
+      replicationFactor: int16.or(USUAL),
+      assignments: list({ partition: int32, brokers: array(int32) }).or([]),
+      settings: list({ name: string, value: nullableString }).or([]),
+    }),
+    timeoutMs: int32.or(60_000),
+    validateOnly: bool.since(1, false),
+  },
+  {
+    throttleMs: int32.since(2, 0),
+    topics: list({
+      name: string,
+      id: uuid.since(7, NO_UUID),
+      error: int16,
+      message: nullableString.since(1, null),
+      partitionCount: int32.since(5, -1),
+      replicationFactor: int16.since(5, -1),
+      settings: nullableList({ name: string, value: nullableString, isReadOnly: bool, source: int8, isSensitive: bool.or(false) }).since(
+        5,
+        [],
+      ),
+    }),
+  },
+)
+
+export const CREATE_PARTITIONS = api(
+  { name: 'CreatePartitions', key: 37, versions: [0, 3], flexibleFrom: 2 },
+  {
+    topics: list({ name: string, partitionCount: int32, assignments: nullableList({ brokers: array(int32) }).or(null) }),
+    timeoutMs: int32.or(60_000),
+    validateOnly: bool.or(false),
+  },
+  { throttleMs: int32.or(0), topics: list({ name: string, error: int16, message: nullableString }) },
+)
+
+export const createTopicsService = ({ topics, places, settings }: TopicSide): Service =>
+  serve(CREATE_TOPICS, async ({ topics: wanted, validateOnly }, { caller }) => {
+    const outcomes = await eachOnce(
+      wanted,
+      ({ name }) => name,
+      // Rights are rules about valid names.
+      async (one) =>
+        checkName(one.name) ??
+        (caller.rights.mayWrite(one.name) ? topics.changes.create(newTopicOf(one), { validateOnly }) : notAuthorized()),
+    )
+    return {
+      topics: outcomes.map(([{ name }, outcome]) => ({
+        name,
+        ...errorOf(outcome),
+        ...(!(outcome instanceof Refusal) && {
+          id: validateOnly ? NO_UUID : outcome.id,
+          partitionCount: outcome.partitionCount,
+          replicationFactor: places.replicationFactor(outcome.replicas),
+          settings: settings.ofTopic(outcome.settings, false),
+        }),
+      })),
+    }
+  })
+
+export const createPartitionsService = ({ topics }: TopicSide): Service =>
+  serve(CREATE_PARTITIONS, async ({ topics: wanted, validateOnly }, { caller }) => {
+    const outcomes = await eachOnce(
+      wanted,
+      ({ name }) => name,
+      async ({ name, partitionCount, assignments }) => {
+        const flawOf = (added: number): Refusal | undefined => {
+          // Some clients send no elements where they mean null.
+          if (assignments === null || assignments.length === 0) return undefined
+          if (assignments.length === added) return checkAssignments(assignments.map(({ brokers }) => brokers))
+          return invalidAssignment(`${added} partition(s) are to be added, but ${assignments.length} assignment(s) were specified.`)
+        }
+        return checkManager(caller.rights, topics, name) ?? topics.changes.grow(name, partitionCount, { validateOnly, flawOf })
+      },
+    )
+    return { topics: outcomes.map(([{ name }, outcome]) => ({ name, ...errorOf(outcome) })) }
+  })
+
+function newTopicOf(wanted: RequestOf<typeof CREATE_TOPICS>['topics'][number]): NewTopic {
+  const { name, partitionCount, replicationFactor, assignments } = wanted
+  const settings = wanted.settings.map((setting) => ({ ...setting, operation: 'set' as const }))
+  if (assignments.length === 0) {
+    const given = (count: number): number | undefined => (count === USUAL ? undefined : count)
+    return { name, settings, partitionCount: given(partitionCount), replicationFactor: given(replicationFactor) }
+  }
+  if (partitionCount !== USUAL || replicationFactor !== USUAL) {
+    const message = 'With a manual partition assignment, the number of partitions and the replication factor must be -1.'
+    return { name, settings, flaw: new Refusal(KAFKA_ERROR.invalidRequest, message) }
+  }
+  const indexes = new Set(assignments.map(({ partition }) => partition))
+  const flaw = assignments.every((_, index) => indexes.has(index))
+    ? checkAssignments(assignments.map(({ brokers }) => brokers))
+    : invalidAssignment('The partitions of a manual assignment must be numbered from 0, each once.')
+  return { name, settings, flaw, partitionCount: assignments.length, replicationFactor: assignments[0]?.brokers.length }
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// DeleteRecords: moves the beginning of partitions forward.
+import { api } from '../../codec/api.ts'
+import { int16, int32, int64, list, string } from '../../codec/field.ts'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { type Service, serve } from '../../service.ts'
+import { orTimeout, Refusal } from '../refusal.ts'
+import { hasPolicy } from '../setting/topic-settings.ts'
+import type { TopicSide } from '../topic-side.ts'
+import { checkManager } from './outcomes.ts'
+
+export const DELETE_RECORDS = api(
+  { name: 'DeleteRecords', key: 21, versions: [0, 2], flexibleFrom: 2 },
+  { topics: list({ name: string, partitions: list({ index: int32, offset: int64 }) }), timeoutMs: int32.or(60_000) },
+  { throttleMs: int32.or(0), topics: list({ name: string, partitions: list({ index: int32, firstOffset: int64, error: int16 }) }) },
+)
+
+/** In place of an offset: all that there is. */
+const END = -1
+
+interface Trimmed {
+  readonly firstOffset: number
+  readonly error: KafkaError
+}
+
+const failed = (error: KafkaError): Trimmed => ({ firstOffset: -1, error })
+
+export const deleteRecordsService = (side: TopicSide): Service =>
+  serve(DELETE_RECORDS, async (request, { caller }) => {
+    const { topics, context } = side
+    const caughtUp = await orTimeout(Promise.all([topics.upToDate(), context.partitions.catchUp([])]))
+    const answers = request.topics.map(async ({ name, partitions }) => {
+      const refusal = checkManager(caller.rights, topics, name) ?? (caughtUp instanceof Refusal ? caughtUp : undefined)
+      const offsets = new Map(partitions.map(({ index, offset }) => [index, offset]))
+      const trimmed = [...offsets].map(async ([index, offset]) => {
+        const outcome = refusal ?? (await orTimeout(trim(side, name, index, offset)))
+        return { index, ...(outcome instanceof Refusal ? failed(outcome.error) : outcome) }
+      })
+      return { name, partitions: await Promise.all(trimmed) }
+    })
+    return { topics: await Promise.all(answers) }
+  })
+
+async function trim({ topics, context }: TopicSide, name: string, index: number, offset: number): Promise<Trimmed> {
+  const { partitions, shared, config } = context
+  const topic = topics.byName(name)
+  if (topic === undefined || index < 0 || index >= topic.partitionCount) return failed(KAFKA_ERROR.unknownTopicOrPartition)
+  // The records of a view are MQTT's too.
+  if (topic.filter !== undefined || !hasPolicy(topic.settings, 'delete', config())) return failed(KAFKA_ERROR.policyViolation)
+  const log = topics.logOf(topic, index)
+  if (log !== undefined) await partitions.catchUp([log])
+  const { first, end } = log === undefined ? { first: 0, end: 0 } : shared.store.extent(log)
+  const position = offset === END ? end : offset
+  if (position < 0 || position > end) return failed(KAFKA_ERROR.offsetOutOfRange)
+  if (log !== undefined && position > first) await partitions.trim(log, position)
+  return { firstOffset: Math.max(first, position), error: KAFKA_ERROR.none }
+}

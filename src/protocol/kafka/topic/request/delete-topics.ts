@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// DeleteTopics, by name or by id.
+import { api } from '../../codec/api.ts'
+import { array, int16, int32, list, NO_UUID, nullableString, string, uuid } from '../../codec/field.ts'
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { type Rights, type Service, serve } from '../../service.ts'
+import { Refusal, unknownTopicId } from '../refusal.ts'
+import type { TopicSide } from '../topic-side.ts'
+import type { Topics } from '../topics.ts'
+import { checkManager, eachOnce, errorOf } from './outcomes.ts'
+
+export const DELETE_TOPICS = api(
+  { name: 'DeleteTopics', key: 20, versions: [0, 6], flexibleFrom: 4 },
+  {
+    topics: list({ name: nullableString.or(null), id: uuid.or(NO_UUID) }).since(6, []),
+    names: array(string).until(5, []),
+    timeoutMs: int32.or(60_000),
+  },
+  {
+    throttleMs: int32.since(1, 0),
+    topics: list({ name: nullableString, id: uuid.since(6, NO_UUID), error: int16, message: nullableString.since(5, null) }),
+  },
+)
+
+interface Named {
+  readonly name: string | null
+  readonly id: string
+}
+
+export const deleteTopicsService = ({ topics }: TopicSide): Service =>
+  serve(DELETE_TOPICS, async (request, { caller }) => {
+    const outcomes = await eachOnce(
+      [...request.topics, ...request.names.map((name) => ({ name, id: NO_UUID }))],
+      ({ name, id }) => `${id}${name}`,
+      (wanted) => remove(topics, caller.rights, wanted),
+    )
+    return { topics: outcomes.map(([wanted, outcome]) => ({ ...(outcome instanceof Refusal ? wanted : outcome), ...errorOf(outcome) })) }
+  })
+
+/** Resolves with both names of the topic that is gone. */
+async function remove(topics: Topics, rights: Rights, { name, id }: Named): Promise<Named | Refusal> {
+  if ((name === null) === (id === NO_UUID))
+    return new Refusal(KAFKA_ERROR.invalidRequest, 'Exactly one of topic name and id must be given.')
+  if (name !== null) {
+    const known = topics.byName(name)?.id ?? NO_UUID
+    return checkManager(rights, topics, name) ?? (await topics.changes.remove(name)) ?? { name, id: known }
+  }
+  await topics.upToDate()
+  const topic = topics.byId(id)
+  if (topic === undefined) return unknownTopicId()
+  return checkManager(rights, topics, topic.name) ?? (await topics.changes.remove(topic.name, id)) ?? { name: topic.name, id }
+}

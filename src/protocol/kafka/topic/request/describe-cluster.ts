@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// What tools ask about the cluster and its brokers: DescribeCluster, DescribeLogDirs, ListPartitionReassignments.
+import { api } from '../../codec/api.ts'
+import { array, bool, int8, int16, int32, int64, list, nullableList, nullableString, string } from '../../codec/field.ts'
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { type Service, serve } from '../../service.ts'
+import { orTimeout, Refusal } from '../refusal.ts'
+import { controllerOf, type TopicSide } from '../topic-side.ts'
+import type { KnownTopic } from '../topics.ts'
+import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED } from './operations.ts'
+
+/** The other kind of endpoint is that of controllers, which Kafka has apart from its brokers. */
+const BROKER_ENDPOINTS = 1
+
+export const DESCRIBE_CLUSTER = api(
+  { name: 'DescribeCluster', key: 60, versions: [0, 1], flexibleFrom: 0 },
+  { wantsOperations: bool.or(false), endpointType: int8.since(1, BROKER_ENDPOINTS) },
+  {
+    throttleMs: int32.or(0),
+    error: int16.or(KAFKA_ERROR.none),
+    message: nullableString.or(null),
+    endpointType: int8.since(1, BROKER_ENDPOINTS),
+    clusterId: string,
+    controllerId: int32.or(-1),
+    brokers: list({ nodeId: int32, host: string, port: int32, rack: nullableString.or(null) }),
+    operations: int32.or(OPERATIONS_OMITTED),
+  },
+)
+
+export const DESCRIBE_LOG_DIRS = api(
+  { name: 'DescribeLogDirs', key: 35, versions: [0, 4], flexibleFrom: 2 },
+  { topics: nullableList({ name: string, partitions: array(int32) }) },
+  {
+    throttleMs: int32.or(0),
+    error: int16.since(3, KAFKA_ERROR.none),
+    directories: list({
+      error: int16.or(KAFKA_ERROR.none),
+      path: string,
+      topics: list({ name: string, partitions: list({ index: int32, bytes: int64, offsetLag: int64.or(0), isFuture: bool.or(false) }) }),
+      sizeBytes: int64.since(4, -1),
+      freeBytes: int64.since(4, -1),
+    }),
+  },
+)
+
+export const LIST_PARTITION_REASSIGNMENTS = api(
+  { name: 'ListPartitionReassignments', key: 46, versions: [0, 0], flexibleFrom: 0 },
+  { timeoutMs: int32.or(60_000), topics: nullableList({ name: string, partitions: array(int32) }) },
+  {
+    throttleMs: int32.or(0),
+    error: int16.or(KAFKA_ERROR.none),
+    message: nullableString.or(null),
+    topics: list({
+      name: string,
+      partitions: list({ index: int32, replicas: array(int32), adding: array(int32), removing: array(int32) }),
+    }),
+  },
+)
+
+export const describeClusterService = ({ brokers }: TopicSide): Service =>
+  serve(DESCRIBE_CLUSTER, ({ wantsOperations, endpointType }, { caller }) => {
+    const { clusterId } = brokers
+    if (endpointType !== BROKER_ENDPOINTS) {
+      return { error: KAFKA_ERROR.mismatchedEndpointType, message: 'This is the endpoint of a broker.', clusterId, brokers: [] }
+    }
+    const operations = wantsOperations ? CLUSTER_OPERATIONS : OPERATIONS_OMITTED
+    return { clusterId, controllerId: controllerOf(brokers), brokers: brokers.addressesFor(caller), operations }
+  })
+
+export const describeLogDirsService = ({ context, topics, brokers, places }: TopicSide): Service =>
+  serve(DESCRIBE_LOG_DIRS, async (request, { caller }) => {
+    const space = await orTimeout(context.ports.disk.space())
+    const wanted = request.topics && new Map(request.topics.map(({ name, partitions }) => [name, new Set(partitions)]))
+    const partitionsOf = (topic: KnownTopic) =>
+      Array.from({ length: topic.partitionCount }, (_, index) => index)
+        .filter(
+          (index) => (wanted === null || wanted.get(topic.name)?.has(index)) && places.of(topic, index).replicas.includes(brokers.self),
+        )
+        .map((index) => ({ index, bytes: topics.bytesOf(topic, index) }))
+    const shown = topics
+      .all()
+      .filter(({ name, filter }) => (wanted?.has(name) ?? true) && caller.rights.sees(name, filter))
+      .map((topic) => ({ name: topic.name, partitions: partitionsOf(topic) }))
+      .filter(({ partitions }) => partitions.length > 0)
+    return { directories: [{ path: context.config().dataPath, topics: shown, ...(space instanceof Refusal ? {} : space) }] }
+  })
+
+/** Kafka clients can't start one. kafka-topics asks whenever it describes a topic. */
+export const listPartitionReassignmentsService = (): Service => serve(LIST_PARTITION_REASSIGNMENTS, () => ({ topics: [] }))

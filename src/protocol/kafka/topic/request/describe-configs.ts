@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+// DescribeConfigs, of topics and of this broker.
+import { api } from '../../codec/api.ts'
+import { bool, int8, int16, int32, list, nullableArray, nullableString, string } from '../../codec/field.ts'
+import { type Rights, type Service, serve } from '../../service.ts'
+import { notAuthorized, orTimeout, Refusal, unknownTopic } from '../refusal.ts'
+import { type ShownSetting, SOURCE } from '../setting/shown-settings.ts'
+import { checkName } from '../topic-changes.ts'
+import type { TopicSide } from '../topic-side.ts'
+import { errorOf } from './outcomes.ts'
+import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
+
+export const DESCRIBE_CONFIGS = api(
+  { name: 'DescribeConfigs', key: 32, versions: [0, 4], flexibleFrom: 4 },
+  {
+    resources: list({ type: int8, name: string, keys: nullableArray(string).or(null) }),
+    wantsSynonyms: bool.since(1, false),
+    wantsDocumentation: bool.since(3, false),
+  },
+  {
+    throttleMs: int32.or(0),
+    resources: list({
+      error: int16,
+      message: nullableString,
+      type: int8,
+      name: string,
+      settings: list({
+        name: string,
+        value: nullableString,
+        isReadOnly: bool,
+        isDefault: bool.until(0, false),
+        source: int8.since(1, -1),
+        isSensitive: bool.or(false),
+        synonyms: list({ name: string, value: nullableString, source: int8 }).since(1, []),
+        type: int8.since(3, 0),
+        documentation: nullableString.since(3, null),
+      }),
+    }),
+  },
+)
+
+export const describeConfigsService = (side: TopicSide): Service =>
+  serve(DESCRIBE_CONFIGS, async ({ resources, wantsSynonyms, wantsDocumentation }, { caller }) => {
+    const wanted = [...new Map(resources.map((resource) => [keyOfResource(resource), resource])).values()]
+    // Tools read back what they have just set through another node. Without the metadata they get what this node knows.
+    const caughtUp = wanted.some(({ type }) => type === RESOURCE.topic) ? await orTimeout(side.topics.upToDate()) : undefined
+    return {
+      resources: wanted.map(({ type, name, keys }) => {
+        const outcome = settingsOf(side, caller.rights, { type, name }) ?? caughtUp ?? unknownTopic(name)
+        const named = new Set(keys)
+        const shown = outcome instanceof Refusal ? [] : outcome.filter((setting) => named.size === 0 || named.has(setting.name))
+        const settings = shown.map((setting) => ({
+          ...setting,
+          isDefault: setting.source === SOURCE.builtIn,
+          synonyms: wantsSynonyms ? setting.synonyms : [],
+          documentation: wantsDocumentation ? setting.documentation : null,
+        }))
+        return { ...errorOf(outcome), type, name, settings }
+      }),
+    }
+  })
+
+/** Undefined for a topic that this node does not know. */
+function settingsOf(side: TopicSide, rights: Rights, { type, name }: Resource): readonly ShownSetting[] | Refusal | undefined {
+  if (type === RESOURCE.broker) return brokerSettings(side, name)
+  if (type === RESOURCE.brokerLogger) return []
+  if (type !== RESOURCE.topic) return unknownResource(type)
+  const topic = side.topics.byName(name)
+  const refusal = checkName(name) ?? (rights.sees(name, topic?.filter) ? undefined : notAuthorized())
+  return refusal ?? (topic && side.settings.ofTopic(topic.settings, topic.filter !== undefined))
+}

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the requests that change topics have in common: each topic has an outcome of its own.
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import type { Rights } from '../../service.ts'
+import { notAuthorized, orTimeout, Refusal } from '../refusal.ts'
+import type { KafkaTopics } from '../topic.ts'
+
+/** Does `work` for all items at once, so that they share commits. Items with the same key get one answer, a refusal. */
+export function eachOnce<Item, Done>(
+  items: readonly Item[],
+  keyOf: (item: Item) => string,
+  work: (item: Item) => Promise<Done | Refusal>,
+  repeated = 'Duplicate topic name.',
+): Promise<readonly (readonly [Item, Done | Refusal])[]> {
+  const byKey = new Map<string, { readonly item: Item; readonly isRepeated: boolean }>()
+  for (const item of items) byKey.set(keyOf(item), { item, isRepeated: byKey.has(keyOf(item)) })
+  const refusal = new Refusal(KAFKA_ERROR.invalidRequest, repeated)
+  return Promise.all(
+    [...byKey.values()].map(async ({ item, isRepeated }) => [item, isRepeated ? refusal : await orTimeout(work(item))] as const),
+  )
+}
+
+export const errorOf = (outcome: unknown): { readonly error: KafkaError; readonly message: string | null } =>
+  outcome instanceof Refusal ? { error: outcome.error, message: outcome.message } : { error: KAFKA_ERROR.none, message: null }
+
+/** Holds for topics that do not exist too: who may not manage one does not learn whether it is there. */
+export const checkManager = (rights: Rights, topics: KafkaTopics, name: string): Refusal | undefined =>
+  rights.mayManage(name, topics.byName(name)?.filter) ? undefined : notAuthorized()

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// What has settings: a topic or a broker.
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { excerpt, Refusal } from '../refusal.ts'
+import type { ShownSetting } from '../setting/shown-settings.ts'
+import type { TopicSide } from '../topic-side.ts'
+
+export const RESOURCE = Object.freeze({ topic: 2, broker: 4, brokerLogger: 8 } as const)
+
+export interface Resource {
+  readonly type: number
+  readonly name: string
+}
+
+export const keyOfResource = ({ type, name }: Resource): string => `${type} ${name}`
+
+export const unknownResource = (type: number): Refusal =>
+  new Refusal(KAFKA_ERROR.invalidRequest, `Resources of type ${type} have no settings here; topics and brokers have.`)
+
+/** `name`: the id of this broker, or empty for what all brokers share. */
+export function brokerSettings({ brokers, places, settings }: TopicSide, name: string): readonly ShownSetting[] | Refusal {
+  const replicationFactor = places.replicationFactor(undefined)
+  if (name === '') return settings.ofBroker({ replicationFactor })
+  if (name === String(brokers.self)) return settings.ofBroker({ replicationFactor, nodeId: brokers.self })
+  return new Refusal(
+    KAFKA_ERROR.invalidRequest,
+    `Unexpected broker id, expected ${brokers.self} or empty string, but received ${excerpt(name)}`,
+  )
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+// The settings of topics and brokers as clients are told them, each with where its value comes from.
+import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
+import { SETTING_TYPE, type SettingType } from './setting-type.ts'
+import { type OwnSettings, TOPIC_SETTINGS } from './topic-settings.ts'
+
+/** As DescribeConfigs numbers them. */
+export const SOURCE = Object.freeze({ topic: 1, node: 4, builtIn: 5 } as const)
+
+export interface SettingValue {
+  readonly name: string
+  readonly value: string
+  readonly source: (typeof SOURCE)[keyof typeof SOURCE]
+}
+
+export interface ShownSetting extends SettingValue {
+  readonly type: SettingType['code']
+  readonly isReadOnly: boolean
+  /** The value that holds, then those that would hold without it. */
+  readonly synonyms: readonly SettingValue[]
+  readonly documentation: string | null
+}
+
+/** What only the running node knows. */
+export interface BrokerFacts {
+  /** What a topic gets whose creator names no number. */
+  readonly replicationFactor: number
+  /** Absent for the settings that all brokers share. */
+  readonly nodeId?: number
+}
+
+const HOUR_MS = 3_600_000
+/** The version of Kafka whose requests are served. Tools choose by it what they send. */
+const PROTOCOL_VERSION = '3.9-IV0'
+/** In Kafka these have no value unless they are set: others, in hours, stand in for them. */
+const WITHOUT_BUILT_IN_VALUE: ReadonlySet<string> = new Set([
+  'log.retention.ms',
+  'log.roll.ms',
+  'log.roll.jitter.ms',
+  'log.flush.interval.ms',
+])
+const NO_EFFECT = 'Kept and shown, but without effect in RobustMQ.'
+
+export class ShownSettings {
+  readonly #config: () => Config
+  #builtIn: Config | undefined
+
+  constructor(config: () => Config) {
+    this.#config = config
+  }
+
+  /** By name. */
+  ofTopic(own: OwnSettings, isReadOnly: boolean): readonly ShownSetting[] {
+    return [...TOPIC_SETTINGS].map(([name, { type, usual, brokerName, effect }]) => {
+      const inherited = this.#inherited(brokerName ?? name, usual)
+      const set = own[name] === undefined ? [] : [{ name, value: own[name], source: SOURCE.topic }]
+      const isSynonym = brokerName !== undefined && (inherited.source === SOURCE.node || !WITHOUT_BUILT_IN_VALUE.has(brokerName))
+      const synonyms = isSynonym ? [...set, inherited] : set
+      return { ...(set[0] ?? inherited), name, type: type.code, isReadOnly, synonyms, documentation: effect ?? NO_EFFECT }
+    })
+  }
+
+  /** By name. Those that tools are known to ask for, and the usual values of topics. */
+  ofBroker({ replicationFactor, nodeId }: BrokerFacts): readonly ShownSetting[] {
+    const { boolean, string, int, long } = SETTING_TYPE
+    const shown = (name: string, type: SettingType['code'], valueIn: (config: Config) => unknown): ShownSetting => {
+      const value = this.#inherited(name, (config) => String(valueIn(config)))
+      return { ...value, type, isReadOnly: true, synonyms: [value], documentation: null }
+    }
+    const ofNode = nodeId === undefined ? [] : [shown('broker.id', int, () => nodeId), shown('node.id', int, () => nodeId)]
+    return [
+      ...ofNode,
+      ...[...TOPIC_SETTINGS.values()].flatMap(({ brokerName, type, usual }) => (brokerName ? [shown(brokerName, type.code, usual)] : [])),
+      shown('auto.create.topics.enable', boolean, ({ kafka }) => kafka.autoCreateTopics),
+      shown('default.replication.factor', int, () => replicationFactor),
+      shown('delete.topic.enable', boolean, () => true),
+      shown('group.initial.rebalance.delay.ms', int, ({ kafka }) => kafka.initialRebalanceDelay),
+      shown('inter.broker.protocol.version', string, () => PROTOCOL_VERSION),
+      shown('log.cleaner.enable', boolean, () => true),
+      shown('log.retention.check.interval.ms', long, ({ engine }) => engine.retention.checkInterval),
+      shown('log.retention.hours', int, ({ engine }) => Math.ceil(engine.retention.maxAge / HOUR_MS)),
+      shown('max.connections', int, ({ kafka }) => kafka.connectionsMax),
+      shown('num.partitions', int, ({ kafka }) => kafka.defaultPartitions),
+      shown('socket.request.max.bytes', int, ({ kafka }) => kafka.requestBytesMax),
+    ].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  #inherited(name: string, valueIn: (config: Config) => string): SettingValue {
+    this.#builtIn ??= builtInConfig()
+    const value = valueIn(this.#config())
+    return { name, value, source: value === valueIn(this.#builtIn) ? SOURCE.builtIn : SOURCE.node }
+  }
+}
+
+function builtInConfig(): Config {
+  const defaults = new Map(keysOf(SCHEMA).map(({ path, key }) => [path, key.default]))
+  return buildConfig((path) => defaults.get(path) ?? [])
+}
