@@ -66,6 +66,12 @@ export class SocketChannel implements Channel {
     if (this.#output.queuedBytes > 0) this.#drainOwed = true
   }
 
+  writeAll(pieces: readonly Buffer[]): void {
+    if (!this.#socket.writable) return
+    this.#output.writeAll(pieces)
+    if (this.#output.queuedBytes > 0) this.#drainOwed = true
+  }
+
   queuedBytes(): number {
     return this.#output.queuedBytes
   }

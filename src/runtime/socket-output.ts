@@ -5,6 +5,8 @@ import type { Socket } from 'node:net'
 
 /** A client that takes 10 KB a second has taken one of these in the shortest time after which it may be given up. */
 const PIECE_BYTES = 64 * 1024
+/** Of sockets that are written to by `writeAll`: their peers fetch megabytes at a time, and each piece is a system call. */
+const BULK_PIECE_BYTES = 1024 * 1024
 
 export class SocketOutput {
   readonly #socket: Socket
@@ -13,6 +15,7 @@ export class SocketOutput {
   #next = 0
   #offset = 0
   #waitingBytes = 0
+  #pieceBytes = PIECE_BYTES
 
   constructor(socket: Socket) {
     this.#socket = socket
@@ -32,9 +35,18 @@ export class SocketOutput {
     this.pump()
   }
 
+  writeAll(buffers: readonly Buffer[]): void {
+    this.#pieceBytes = BULK_PIECE_BYTES
+    for (const bytes of buffers) {
+      this.#waiting.push(bytes)
+      this.#waitingBytes += bytes.length
+    }
+    this.pump()
+  }
+
   /** The socket has room: hands over what it takes at once, and one piece more. */
   pump(): void {
-    while (this.#waitingBytes > 0 && this.#socket.writableLength === 0 && this.#socket.writable) this.#writePiece(PIECE_BYTES)
+    while (this.#waitingBytes > 0 && this.#socket.writableLength === 0 && this.#socket.writable) this.#writePiece(this.#pieceBytes)
   }
 
   /** Hands over all that waits, and closes after it. */

@@ -40,6 +40,8 @@ export interface Channel {
   readonly certificate: ClientCertificate | undefined
   /** Queues bytes, which must not change afterwards. */
   write(bytes: Buffer): void
+  /** As `write` for each piece, but in one call of the system where it takes them. Only channels of TCP and TLS have it. */
+  writeAll?(pieces: readonly Buffer[]): void
   /** Bytes queued and not yet taken by the transport. */
   queuedBytes(): number
   /** Stops, or goes on, reading: back-pressure towards the peer. A chunk that is being taken apart may still be told. */

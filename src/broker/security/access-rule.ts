@@ -8,6 +8,8 @@ import { type FilterLevels, filterLevels } from './filter-relation.ts'
 /** Who a client is, as far as it was verified. */
 export interface Principal {
   readonly clientId: string
+  /** The id is a mere label: any number of clients can use it at once, and nobody notices. Rules that allow do not see it. */
+  readonly isIdLabel?: boolean
   /** Undefined for one that nobody vouched for, whatever name it gave. */
   readonly userName: string | undefined
   /** IP address, without a port. */
@@ -28,6 +30,8 @@ export interface ClientRule {
   readonly subscribe: boolean
   /** Undefined: every topic, those that begin with '$' too. */
   readonly patterns: readonly TopicPattern[] | undefined
+  /** As they were written, also where one of them makes the rule about every topic. */
+  readonly named: readonly TopicPattern[] | undefined
   /** Bit for each QoS that it is about. */
   readonly qosMask: number
   readonly retain: boolean | undefined
@@ -63,7 +67,8 @@ export class AccessRule {
   }
 
   /** Undefined when the rule does not concern the client. */
-  forClient(principal: Principal): ClientRule | undefined {
+  forClient(given: Principal): ClientRule | undefined {
+    const principal = given.isIdLabel === true && this.#settings.permission === 'allow' ? { ...given, clientId: '' } : given
     if (!this.#concerns(principal)) return undefined
     if (this.#common !== undefined) return this.#common
     const fillIn = this.#settings.permission === 'allow' ? fillInAllowed : fillInDenied
@@ -89,6 +94,7 @@ export class AccessRule {
       publish: action !== 'subscribe',
       subscribe: action !== 'publish',
       patterns: isAboutAll ? undefined : patterns,
+      named: patterns,
       qosMask: qos === undefined ? ALL_QOS : qos.reduce((mask, level) => mask | (1 << level), 0),
       retain,
     }

@@ -61,6 +61,15 @@ export class Access {
     return this.#rights.maySubscribe(innerFilter(name), qos, name)
   }
 
+  /**
+   * Of something that is no topic, and that a protocol names like one below a level of its own: '$protocol/thing'. It is allowed unless a rule on subscribing
+   * that names this level says otherwise: rules about all topics, and the default, are not about it.
+   */
+  mayUse(name: string): boolean {
+    this.#refresh()
+    return this.#rights?.mayUse(name) ?? true
+  }
+
   #publishMask(topic: string, laterName?: string): PublishMask {
     this.#refresh()
     // What the server says of itself, nobody else may say; bridges say there whether they are connected.

@@ -62,6 +62,14 @@ export class ClientRights {
     return rule?.allows ?? this.#fallback
   }
 
+  /** See `Access.mayUse`. */
+  mayUse(name: string): boolean {
+    const root = name.slice(0, name.indexOf('/'))
+    const isAbout = ({ subscribe, named }: ClientRule): boolean =>
+      subscribe && named?.some(({ filter, levels }) => levels[0] === root && matches(filter, name)) === true
+    return this.#rules.find(isAbout)?.allows ?? true
+  }
+
   #decidePublish(topic: string, name = topic): PublishMask {
     const isAbout = ({ patterns }: ClientRule): boolean =>
       patterns?.some(({ filter, isOfWay }) => matches(filter, isOfWay ? name : topic)) ?? true

@@ -24,13 +24,15 @@ export interface Caller {
   readonly address: string
   /** Undefined for an anonymous client. */
   readonly userName: string | undefined
+  readonly isSuperuser?: boolean
   readonly rights: Rights
   /** Whether it has come in by the listener with TLS: it is told the addresses of that one. */
   readonly isTls: boolean
   /** The address of this node to which it has connected, without the port. */
   readonly localHost: string
+  /** The client has left, or the node is stopping: nothing is to be waited for. What the client has sent before is still done. */
   readonly isClosed: boolean
-  /** `closed` is called when the connection ends, unless the returned function is called before. */
+  /** `closed` is called when `isClosed` becomes true, or soon if it is, unless the returned function is called before. */
   whenClosed(closed: () => void): () => void
   /** Ends the connection once all earlier answers have left, and logs why. */
   close(why: string): void

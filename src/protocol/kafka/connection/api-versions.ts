@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // ApiVersions: which requests are served. Clients take the highest version that both know, so nothing is named that is not implemented.
 import { API_VERSIONS_KEY, type ApiRange, api, type ResponseOf } from '../codec/api.ts'
-import { int16, int32, list, string } from '../codec/field.ts'
+import { int16, int32, list, nullableString } from '../codec/field.ts'
 import type { KafkaError } from '../codec/kafka-error.ts'
 
 export const API_VERSIONS = api(
   { name: 'ApiVersions', key: API_VERSIONS_KEY, versions: [0, 4], flexibleFrom: 3 },
-  { softwareName: string.since(3, ''), softwareVersion: string.since(3, '') },
+  { softwareName: nullableString.since(3, null), softwareVersion: nullableString.since(3, null) },
   { error: int16, apis: list({ key: int16, lowest: int16, highest: int16 }), throttleMs: int32.since(1, 0) },
 )
 

@@ -1,60 +1,106 @@
 // SPDX-License-Identifier: Apache-2.0
 // One connection of a Kafka client: begins its requests in their order, and sends the responses in the same order.
-import { hostOf } from '#base/address'
-import { isPlatformError, messageOf } from '#base/error'
-import type { Channel, ChannelHandler } from '#base/port/network'
-import type { RefusalLog } from '#broker'
-import { API_VERSIONS_KEY, readHeader, readRequest, writeResponse } from '../codec/api.ts'
-import type { Shape } from '../codec/field.ts'
-import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import type { Answer, Caller, Rights, Service } from '../service.ts'
-import { API_VERSIONS, apiVersionsOf } from './api-versions.ts'
-import { Frames } from './frames.ts'
+import { hostOf, unmapped } from '#base/address'
+import { errorOf, isPlatformError } from '#base/error'
+import type { LoopShare } from '#base/loop-share'
+import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
+import type { DeadlineWheel, Expiring, RefusalLog } from '#broker'
+import { readHeader } from '../codec/api.ts'
+import { Login, type LoginGround } from '../security/login.ts'
+import { respondRaw } from '../security/sasl.ts'
+import type { Rights } from '../service.ts'
+import type { ConnectionMetrics } from './connection-metrics.ts'
+import type { Dispatcher, Guest, Response } from './dispatcher.ts'
+import { Intake, type SideOwner } from './intake.ts'
+import type { MemoryRoom } from './memory-room.ts'
+import { Outlet, type OutletGround } from './outlet.ts'
+import { objectionToSize } from './request-size.ts'
 
-export interface ConnectionContext {
-  /** By key. */
-  readonly services: ReadonlyMap<number, Service>
+/** What all connections have in common. */
+export interface ConnectionGround extends LoginGround, OutletGround {
+  readonly dispatcher: Dispatcher
   readonly refusals: RefusalLog
+  readonly deadlines: DeadlineWheel
+  readonly share: LoopShare
+  readonly requestRoom: MemoryRoom
   readonly requestBytesMax: number
-  readonly rights: Rights
+  readonly metrics: ConnectionMetrics
   readonly crash: (reason: Error) => void
 }
 
 /** A request that was begun. */
 interface Turn {
   readonly overlaps: boolean
+  readonly bytes: number
   /** Undefined while it is worked on. */
-  response: readonly Buffer[] | undefined
+  response: Response | undefined
 }
 
-/** Requests of one connection that are under way at once. */
+/** Requests of one connection that are under way at once, and their bytes beyond which no further one is begun. */
 const TURNS_MAX = 64
-/** With more than this waiting for the socket no request is begun. */
-const QUEUED_BYTES_MAX = 1024 * 1024
-const CLOSE_GRACE_MS = 5_000
+const TURNS_BYTES_MAX = 16 * 1024 * 1024
+export const LOGIN_MS_MAX = 30_000
+export const IDLE_MS_MAX = 10 * 60_000
+/** For the requests that a client has left behind. */
+const LEFT_MS_MAX = 30_000
+/** The only request whose response is commonly megabytes. */
+const FETCH_KEY = 1
+/** Of texts that a client has chosen, in the log. */
+const LOGGED_LENGTH_MAX = 256
 
-export class KafkaConnection implements ChannelHandler, Caller {
+export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiring {
   readonly address: string
-  readonly userName = undefined
-  readonly rights: Rights
   readonly isTls: boolean
-  readonly localHost = '127.0.0.1'
-  readonly #context: ConnectionContext
+  readonly localHost: string
+  readonly certificate: ClientCertificate | undefined
+  readonly login: Login
+  readonly #ground: ConnectionGround
   readonly #channel: Channel
-  readonly #frames = new Frames()
+  readonly #released: () => void
+  readonly #intake: Intake
+  readonly #outlet: Outlet
   readonly #turns: Turn[] = []
-  readonly #onClose = new Set<() => void>()
+  readonly #onClosed = new Set<() => void>()
+  readonly #acceptedMs: number
+  /** When a request was last begun or answered. */
+  #activeMs: number
+  /** When the client has said that it sends no more; Infinity before. */
+  #leftMs = Number.POSITIVE_INFINITY
+  #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
-  #isPaused = false
+  #isSizeChecked = false
+  #isYielding = false
+  /** No further request is begun. */
   #isEnding = false
   #isClosed = false
+  #isChannelClosed = false
 
-  constructor(context: ConnectionContext, channel: Channel) {
-    this.#context = context
+  /** `released` is called once, when the channel is closed and no request is left to begin. */
+  constructor(ground: ConnectionGround, channel: Channel, released: () => void) {
+    this.#ground = ground
     this.#channel = channel
-    this.address = hostOf(channel.remote)
-    this.rights = context.rights
+    this.#released = released
+    this.address = unmapped(hostOf(channel.remote))
     this.isTls = channel.transport === 'tls'
+    this.localHost = unmapped(channel.localHost?.() ?? '127.0.0.1')
+    this.certificate = channel.certificate
+    this.login = new Login(ground, this)
+    this.#intake = new Intake(ground.clock, ground.requestRoom, channel, this)
+    this.#outlet = new Outlet(ground, channel, this)
+    this.#acceptedMs = this.#activeMs = ground.clock.monotonic()
+    this.#watch()
+  }
+
+  get userName(): string | undefined {
+    return this.login.account?.userName
+  }
+
+  get isSuperuser(): boolean {
+    return this.login.account?.superuser === true
+  }
+
+  get rights(): Rights {
+    return this.login.rights
   }
 
   get isClosed(): boolean {
@@ -62,113 +108,239 @@ export class KafkaConnection implements ChannelHandler, Caller {
   }
 
   whenClosed(closed: () => void): () => void {
-    this.#onClose.add(closed)
-    return () => this.#onClose.delete(closed)
+    this.#onClosed.add(closed)
+    if (this.#isClosed) this.#ground.clock.endOfJob(() => this.#endWaits())
+    return () => this.#onClosed.delete(closed)
   }
 
   close(why: string): void {
     if (this.#isEnding) return
-    this.refused(`a Kafka connection was closed: ${why}`)
-    this.#isEnding = true
+    this.#tellClosed(why)
+    this.#takeNoMore()
     this.#send()
   }
 
-  refused(sentence: string, fields?: Readonly<Record<string, string | number | undefined>>): void {
-    this.#context.refusals.refused({ clientId: this.#clientId, address: this.address }, sentence, fields)
+  expel(why: string): void {
+    if (!this.#isEnding) this.#tellClosed(why)
+    this.destroy()
+  }
+
+  refused(sentence: string, fields: Readonly<Record<string, string | number | undefined>> = {}): void {
+    const cut = Object.entries({ user: this.login.name, ...fields }).map(([name, value]) => [
+      name,
+      typeof value === 'string' ? value.slice(0, LOGGED_LENGTH_MAX) : value,
+    ])
+    const clientId = this.#clientId?.slice(0, LOGGED_LENGTH_MAX)
+    // Many clients have the id that their library gives them.
+    this.#ground.refusals.refused({ clientId, address: this.address }, sentence, Object.fromEntries(cut), `${this.address} ${clientId}`)
+  }
+
+  /** After a change of users or bans. Changed rules need nothing: each request asks them. */
+  review(): void {
+    const refusal = this.login.review()
+    if (refusal !== undefined) this.expel(refusal.why)
+    else this.#watch()
+  }
+
+  /** The node stops: requests under way are answered, those that wait for something are told not to. */
+  shutDown(): void {
+    if (this.#turns.length === 0 && this.#outlet.unreadBytes === 0) this.destroy()
+    this.#takeNoMore()
+    this.#endWaits()
+    this.#send()
+  }
+
+  destroy(): void {
+    this.#takeNoMore()
+    this.#outlet.close()
+    this.#channel.destroy()
+    this.#endWaits()
+  }
+
+  get deadlineMs(): number {
+    const { clock } = this.#ground
+    const nowMs = clock.monotonic()
+    // A member of a group may wait for the others as long as it has asked to.
+    const idleMs = (this.#turns.length > 0 ? nowMs : this.#activeMs) + IDLE_MS_MAX
+    const loginMs = this.login.isWelcome ? nowMs + this.login.expiresAtMs - clock.realtime() : this.#acceptedMs + LOGIN_MS_MAX
+    return Math.min(idleMs, loginMs, this.#leftMs + LEFT_MS_MAX)
+  }
+
+  onDeadline(): void {
+    const refusal = this.login.review()
+    if (refusal !== undefined) this.expel(refusal.why)
+    else if (!this.login.isWelcome) this.expel('its client has not logged in within 30 seconds')
+    else if (this.#intake.frames.bytes > 0 || this.#outlet.unreadBytes > 0) this.expel('its client has stopped in the middle of a request or response')
+    // Clients keep connections that they do not need, and open them again when they do: that is no refusal.
+    else this.destroy()
   }
 
   onData(chunk: Buffer): void {
     if (this.#isEnding) return
-    this.#frames.add(chunk)
-    this.#work()
+    this.#ground.metrics.bytesReceived.add(chunk.length)
+    const wasWaiting = this.#intake.frames.nextKey !== undefined
+    this.#intake.frames.add(chunk)
+    this.#work(!wasWaiting)
   }
 
   onDrain(): void {
-    this.#work()
+    this.#activeMs = this.#ground.clock.monotonic()
+    this.#outlet.measure()
+    this.proceed()
   }
 
+  /** What the client has sent is still done: a producer that wants no acknowledgements closes right behind its last request. */
   onEnd(): void {
-    this.#channel.end(CLOSE_GRACE_MS)
+    this.#leftMs = Math.min(this.#leftMs, this.#ground.clock.monotonic())
+    this.#watch()
+    this.#endWaits()
+    this.proceed()
   }
 
   onClose(): void {
-    this.#isClosed = this.#isEnding = true
-    this.#frames.clear()
-    for (const closed of [...this.#onClose]) closed()
+    this.#outlet.close()
+    this.onEnd()
+    this.#isChannelClosed = true
+    this.#releaseIfOver()
   }
 
-  #work(): void {
-    while (!this.#isEnding && this.#mayBegin()) this.#begin(this.#frames.take())
-    const isPaused = this.#frames.nextKey !== undefined
-    if (isPaused === this.#isPaused) return
-    this.#isPaused = isPaused
-    if (isPaused) this.#channel.pause()
-    else this.#channel.resume()
+  proceed(): void {
+    this.#work(false)
+  }
+
+  /** `hasTurn`: one request may be begun without asking for a share of the loop. */
+  #work(hasTurn: boolean): void {
+    for (let isDue = hasTurn; this.#mayBegin() && (isDue || this.#getsShare()); isDue = false) this.#begin()
+    if (this.#isEnding) return
+    const isOver = this.#leftMs !== Number.POSITIVE_INFINITY && this.#intake.frames.nextKey === undefined
+    if (isOver) {
+      this.#takeNoMore()
+      this.#send()
+    } else this.#intake.regulate()
+  }
+
+  /** One chunk may hold thousands of requests. */
+  #getsShare(): boolean {
+    const turn = this.#ground.share.enter()
+    if (turn === undefined) return true
+    this.#isYielding = true
+    void turn.then(() => {
+      this.#isYielding = false
+      this.#work(true)
+    })
+    return false
   }
 
   #mayBegin(): boolean {
-    const size = this.#frames.nextSize ?? 0
-    if (size < 0 || size > this.#context.requestBytesMax) {
-      this.close('a request is larger than kafka.request_bytes_max')
-      return false
-    }
-    const key = this.#frames.nextKey
-    if (key === undefined || this.#channel.queuedBytes() > QUEUED_BYTES_MAX) return false
+    if (this.#isEnding || this.#isYielding || !this.#checkSize()) return false
+    const key = this.#intake.frames.nextKey
+    if (key === undefined) return false
     const last = this.#turns.at(-1)
-    return last === undefined || (last.overlaps && this.#turns.length < TURNS_MAX && this.#context.services.get(key)?.overlaps === true)
+    if (last !== undefined) {
+      const { dispatcher, requestRoom } = this.#ground
+      const hasRoom = this.#turns.length < TURNS_MAX && this.#intake.underWayBytes < TURNS_BYTES_MAX && !requestRoom.isFull
+      if (!last.overlaps || !hasRoom || !dispatcher.overlaps(key)) return false
+    }
+    return this.#outlet.hasRoom(key === FETCH_KEY)
   }
 
-  #begin(frame: Buffer): void {
-    const turn: Turn = {
-      overlaps: frame.length >= 2 && this.#context.services.get(frame.readInt16BE(0))?.overlaps === true,
-      response: undefined,
-    }
+  /** Once for each request, as soon as its size has come. */
+  #checkSize(): boolean {
+    const size = this.#intake.frames.nextSize
+    if (size === undefined || this.#isSizeChecked) return true
+    const state = { isFirst: this.#clientId === undefined, isWelcome: this.login.isWelcome }
+    const objection = objectionToSize(size, this.#ground.requestBytesMax, state)
+    if (objection !== undefined) this.close(objection)
+    this.#isSizeChecked = true
+    return objection === undefined
+  }
+
+  #begin(): void {
+    const { dispatcher, clock, crash } = this.#ground
+    const overlaps = !this.login.isExchanging && dispatcher.overlaps(this.#intake.frames.nextKey ?? -1)
+    const frame = this.#intake.take(overlaps)
+    const turn: Turn = { overlaps, bytes: frame.length, response: undefined }
     this.#turns.push(turn)
-    const settle = (response: readonly Buffer[]): void => {
-      turn.response = response
-      this.#send()
-    }
-    const fail = (error: unknown): void => {
-      if (!isPlatformError(error)) this.#context.crash(error as Error)
-      this.close(messageOf(error))
-      settle([])
-    }
-    try {
-      const response = this.#respond(frame)
-      if (response instanceof Promise) void response.then(settle, fail).then(() => this.#work())
-      else settle(response)
-    } catch (error) {
-      fail(error)
-    }
-  }
-
-  #respond(frame: Buffer): readonly Buffer[] | Promise<readonly Buffer[]> {
-    const { header, reader } = readHeader(frame)
-    const { key, version, clientId } = header
-    this.#clientId = clientId
-    const { services } = this.#context
-    if (key === API_VERSIONS_KEY) {
-      const ranges = [API_VERSIONS, ...[...services.values()].map(({ api }) => api)]
-      if (version >= 0 && version <= API_VERSIONS.versions[1])
-        return writeResponse(API_VERSIONS, header, apiVersionsOf(ranges, KAFKA_ERROR.none))
-      return writeResponse(API_VERSIONS, { ...header, version: 0 }, apiVersionsOf(ranges, KAFKA_ERROR.unsupportedVersion))
-    }
-    const service = services.get(key)
-    if (service === undefined || version < service.api.versions[0] || version > service.api.versions[1]) {
-      this.close(`request ${service?.api.name ?? key} is not served in version ${version}`)
+    this.#isSizeChecked = false
+    this.#activeMs = clock.monotonic()
+    const fail = (error: unknown): Response => {
+      if (isPlatformError(error)) this.close(error.message)
+      else crash(errorOf(error))
       return []
     }
-    const written = (answer: Answer<Shape>): readonly Buffer[] => (answer === undefined ? [] : writeResponse(service.api, header, answer))
-    const answer = service.answer(readRequest(service.api, version, reader), { caller: this, version, clientId })
-    return answer instanceof Promise ? answer.then(written) : written(answer)
+    let response: Response | Promise<Response>
+    try {
+      response = this.#respond(frame)
+    } catch (error) {
+      response = fail(error)
+    }
+    if (response instanceof Promise) {
+      const answered = (late: Response): void => {
+        this.#settle(turn, late)
+        this.proceed()
+      }
+      void response.then(answered, (error: unknown) => answered(fail(error)))
+    } else this.#settle(turn, response)
+  }
+
+  #respond(frame: Buffer): Response | Promise<Response> {
+    if (this.login.expectsRaw) return respondRaw(this.login, this, frame)
+    const { header, reader } = readHeader(frame)
+    this.#clientId = header.clientId
+    return this.#ground.dispatcher.respond(this, header, reader)
+  }
+
+  #settle(turn: Turn, response: Response): void {
+    turn.response = response
+    this.#intake.answered(turn.bytes)
+    this.#activeMs = this.#ground.clock.monotonic()
+    // A step of logging in may have brought the deadline closer.
+    if (!turn.overlaps) this.#watch()
+    this.#send()
   }
 
   #send(): void {
-    if (this.#isClosed) return
     for (let turn = this.#turns[0]; turn?.response !== undefined; turn = this.#turns[0]) {
       this.#turns.shift()
-      for (const piece of turn.response) this.#channel.write(piece)
+      this.#outlet.send(turn.response)
     }
-    if (this.#isEnding && this.#turns.length === 0) this.#channel.end(CLOSE_GRACE_MS)
+    if (this.#isEnding && this.#turns.length === 0) this.#outlet.end()
+  }
+
+  #takeNoMore(): void {
+    if (this.#isEnding) return
+    this.#isEnding = true
+    this.#intake.close()
+    this.#releaseIfOver()
+  }
+
+  /** Until then the connection counts against the limits: one that is gone must not hold memory beside them. */
+  #releaseIfOver(): void {
+    if (!this.#isEnding || !this.#isChannelClosed) return
+    this.#ground.deadlines.remove(this)
+    this.#released()
+  }
+
+  #endWaits(): void {
+    this.#isClosed = true
+    for (const closed of this.#onClosed) {
+      this.#onClosed.delete(closed)
+      closed()
+    }
+  }
+
+  #tellClosed(why: string): void {
+    this.#ground.metrics.refused.add(1)
+    this.refused(`a Kafka connection was closed: ${why}`)
+  }
+
+  /** The wheel notices by itself when a deadline has moved away, but not when it has come closer. */
+  #watch(): void {
+    const { deadlineMs } = this
+    const isCloser = deadlineMs < this.#watchedMs - 1
+    this.#watchedMs = deadlineMs
+    if (!isCloser || this.#isEnding) return
+    this.#ground.deadlines.remove(this)
+    this.#ground.deadlines.add(this)
   }
 }

@@ -18,7 +18,7 @@ export class Frames {
   get nextSize(): number | undefined {
     if (this.#bytes < SIZE_BYTES) return undefined
     const first = this.#chunks[0] as Buffer
-    return (first.length >= SIZE_BYTES ? first : Buffer.concat(this.#chunks, SIZE_BYTES)).readInt32BE(0)
+    return (first.length >= SIZE_BYTES ? first : this.#head(SIZE_BYTES)).readInt32BE(0)
   }
 
   /** The key of the request in the next frame, when all of that has come. */
@@ -27,7 +27,7 @@ export class Frames {
     if (size === undefined || this.#bytes < SIZE_BYTES + size) return undefined
     if (size < 2) return -1
     const first = this.#chunks[0] as Buffer
-    return (first.length >= SIZE_BYTES + 2 ? first : Buffer.concat(this.#chunks, SIZE_BYTES + 2)).readInt16BE(SIZE_BYTES)
+    return (first.length >= SIZE_BYTES + 2 ? first : this.#head(SIZE_BYTES + 2)).readInt16BE(SIZE_BYTES)
   }
 
   add(chunk: Buffer): void {
@@ -49,6 +49,10 @@ export class Frames {
 
   clear(): void {
     this.#drop(this.#bytes)
+  }
+
+  #head(length: number): Buffer {
+    return Buffer.concat(this.#chunks.slice(0, length), length)
   }
 
   #drop(length: number): void {

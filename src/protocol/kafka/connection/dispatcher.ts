@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+// Hands a request to the service of its kind, if its client may ask, and writes the response.
+import type { Clock } from '#base/port/clock'
+import type { Metrics } from '#base/port/metrics'
+import { API_VERSIONS_KEY, type ApiRange, type RequestHeader, readRequest, writeResponse } from '../codec/api.ts'
+import type { Shape } from '../codec/field.ts'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import type { WireReader } from '../codec/wire-reader.ts'
+import type { Login } from '../security/login.ts'
+import { saslServices } from '../security/sasl.ts'
+import { type Answer, type Caller, type Service, serve } from '../service.ts'
+import { API_VERSIONS, apiVersionsOf } from './api-versions.ts'
+import { createRequestMetrics, type RequestMetrics } from './connection-metrics.ts'
+
+/** A caller with what only the services of logging in get to see. */
+export interface Guest extends Caller {
+  readonly login: Login
+}
+
+/** A whole frame in pieces; none when the client gets no response. */
+export type Response = readonly Buffer[]
+
+interface Entry {
+  readonly service: Service
+  readonly needsLogin: boolean
+  readonly metrics: RequestMetrics
+}
+
+const NO_RESPONSE: Response = Object.freeze([])
+
+export class Dispatcher {
+  readonly #clock: Clock
+  readonly #entries = new Map<number, Entry>()
+  readonly #ranges: readonly ApiRange[]
+
+  constructor({ clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics }, services: readonly Service[]) {
+    this.#clock = clock
+    const open = [serve(API_VERSIONS, () => versions), ...saslServices(clock, (caller) => (caller as Guest).login)]
+    for (const service of [...open, ...services]) {
+      const { key, name } = service.api
+      this.#entries.set(key, { service, needsLogin: !open.includes(service), metrics: createRequestMetrics(metrics, name) })
+    }
+    this.#ranges = [...this.#entries.values()].map(({ service }) => service.api)
+    const versions = apiVersionsOf(this.#ranges, KAFKA_ERROR.none)
+  }
+
+  /** See `Service.overlaps`. */
+  overlaps(key: number): boolean {
+    return this.#entries.get(key)?.service.overlaps === true
+  }
+
+  /** `reader` stands behind the header. Throws, or rejects, with what the service does, and with invalid or tooLarge for a request that cannot be read. */
+  respond(caller: Guest, header: RequestHeader, reader: WireReader): Response | Promise<Response> {
+    const { key, version, clientId } = header
+    const entry = this.#entries.get(key)
+    if (entry === undefined || version < entry.service.api.versions[0] || version > entry.service.api.versions[1])
+      return this.#refuseVersion(caller, header, entry?.service.api.name)
+    const { service, needsLogin, metrics } = entry
+    const refusal = needsLogin ? caller.login.admit(clientId) : undefined
+    if (refusal !== undefined) {
+      caller.close(refusal.why)
+      return NO_RESPONSE
+    }
+    metrics.count.add(1)
+    const begunMs = this.#clock.monotonic()
+    const written = (answer: Answer<Shape>): Response => {
+      metrics.seconds.add((this.#clock.monotonic() - begunMs) / 1000)
+      return answer === undefined ? NO_RESPONSE : writeResponse(service.api, header, answer)
+    }
+    const answer = service.answer(readRequest(service.api, version, reader), { caller, version, clientId })
+    return answer instanceof Promise ? answer.then(written) : written(answer)
+  }
+
+  /** Only ApiVersions has a response that a client of any version can read. */
+  #refuseVersion(caller: Guest, header: RequestHeader, name: string | undefined): Response {
+    if (header.key === API_VERSIONS_KEY)
+      return writeResponse(API_VERSIONS, { ...header, version: 0 }, apiVersionsOf(this.#ranges, KAFKA_ERROR.unsupportedVersion))
+    caller.close(`request ${name ?? header.key} is not served in version ${header.version}`)
+    return NO_RESPONSE
+  }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+// The receiving side of a connection: reads as far ahead as it needs to, and takes a large request only when there is room for all of it.
+import type { Clock } from '#base/port/clock'
+import type { Channel } from '#base/port/network'
+import { Frames } from './frames.ts'
+import type { MemoryRoom, Tenant } from './memory-room.ts'
+
+/** What a connection and its two sides tell each other. */
+export interface SideOwner {
+  /** Something that held the connection up is over. */
+  proceed(): void
+  /** Closes the connection at once, and logs why. */
+  expel(why: string): void
+}
+
+/** Every connection may hold so much without asking. Reading goes on up to it behind a request that waits, so that the end of the connection is seen. */
+export const SMALL_BYTES = 64 * 1024
+
+export class Intake implements Tenant {
+  readonly frames = new Frames()
+  readonly #clock: Clock
+  readonly #room: MemoryRoom
+  readonly #channel: Pick<Channel, 'pause' | 'resume'>
+  readonly #owner: SideOwner
+  /** For the request that is being received. */
+  #reservedBytes = 0
+  #underWayBytes = 0
+  /** When it last took room for a large request, or began one. */
+  #sinceMs = 0
+  /** The requests under way wait for this node, not for anything that their client has chosen. */
+  #waitsForNode = false
+  #isPaused = false
+
+  constructor(clock: Clock, room: MemoryRoom, channel: Pick<Channel, 'pause' | 'resume'>, owner: SideOwner) {
+    this.#clock = clock
+    this.#room = room
+    this.#channel = channel
+    this.#owner = owner
+    room.enter(this)
+  }
+
+  /** Of the requests that were taken and are not answered yet. */
+  get underWayBytes(): number {
+    return this.#underWayBytes
+  }
+
+  get stalledSinceMs(): number {
+    const holds = this.#reservedBytes + this.#underWayBytes > SMALL_BYTES
+    return holds && !(this.#waitsForNode && this.#underWayBytes > 0) ? this.#sinceMs : Number.POSITIVE_INFINITY
+  }
+
+  /** The next request. Its memory counts until `answered` is called with its length. `waitsForNode`: false for a kind that may wait as long as its client likes. */
+  take(waitsForNode: boolean): Buffer {
+    const frame = this.frames.take()
+    this.#waitsForNode = waitsForNode
+    if (frame.length > SMALL_BYTES) this.#sinceMs = this.#clock.monotonic()
+    this.#underWayBytes += frame.length
+    this.#room.change(frame.length)
+    this.#unreserve()
+    return frame
+  }
+
+  answered(bytes: number): void {
+    this.#underWayBytes -= bytes
+    this.#room.change(-bytes)
+  }
+
+  /** Pauses or resumes the channel, after frames have come or were taken. */
+  regulate(): void {
+    const isPaused = this.frames.bytes > SMALL_BYTES && (this.frames.nextKey !== undefined || !this.#reserve())
+    if (isPaused === this.#isPaused) return
+    this.#isPaused = isPaused
+    if (isPaused) this.#channel.pause()
+    else this.#channel.resume()
+  }
+
+  /** No further request is taken. */
+  close(): void {
+    this.frames.clear()
+    this.#unreserve()
+    this.#room.leave(this)
+  }
+
+  evict(): void {
+    this.#owner.expel('a large request of its client is slow to come or to end, and others wait for the memory')
+  }
+
+  onRoom(): void {
+    this.#owner.proceed()
+  }
+
+  /** For the whole request at once: requests that each had a part of their room could wait for each other for ever. */
+  #reserve(): boolean {
+    if (this.#reservedBytes > 0) return true
+    const bytes = this.frames.nextSize ?? 0
+    if (!this.#room.ask(this, bytes)) return false
+    this.#room.change(bytes)
+    this.#reservedBytes = bytes
+    this.#sinceMs = this.#clock.monotonic()
+    return true
+  }
+
+  #unreserve(): void {
+    this.#room.change(-this.#reservedBytes)
+    this.#reservedBytes = 0
+  }
+}

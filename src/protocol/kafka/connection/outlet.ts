@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// The sending side of a connection: responses that are ready at one moment leave together, and what the client has not read yet is counted.
+import type { Clock } from '#base/port/clock'
+import type { Counter } from '#base/port/metrics'
+import type { Channel } from '#base/port/network'
+import type { SideOwner } from './intake.ts'
+import type { MemoryRoom, Tenant } from './memory-room.ts'
+
+/** With more than this unread, no request of the connection is begun. */
+const UNREAD_BYTES_MAX = 256 * 1024
+const CLOSE_GRACE_MS = 5_000
+
+export interface OutletGround {
+  readonly clock: Clock
+  readonly responseRoom: MemoryRoom
+  readonly metrics: { readonly bytesSent: Counter }
+}
+
+export class Outlet implements Tenant {
+  readonly #ground: OutletGround
+  readonly #channel: Channel
+  readonly #owner: SideOwner
+  /** Not handed to the channel yet. */
+  #pieces: Buffer[] = []
+  #piecesBytes = 0
+  /** What the channel had queued when it was last asked. */
+  #queuedBytes = 0
+  #progressMs = 0
+  #isClosed = false
+
+  constructor(ground: OutletGround, channel: Channel, owner: SideOwner) {
+    this.#ground = ground
+    this.#channel = channel
+    this.#owner = owner
+    ground.responseRoom.enter(this)
+  }
+
+  get unreadBytes(): number {
+    return this.#piecesBytes + this.#queuedBytes
+  }
+
+  /** A client that reads slowly is not stalled: it shows as a queue that has got shorter since the last look. */
+  get stalledSinceMs(): number {
+    this.measure()
+    return this.#queuedBytes > 0 ? this.#progressMs : Number.POSITIVE_INFINITY
+  }
+
+  /** Whether a request may be begun. `mayBeLarge`: its response needs room that all connections share. The owner is told when it may proceed. */
+  hasRoom(mayBeLarge: boolean): boolean {
+    if (this.#isClosed) return true
+    const { responseRoom } = this.#ground
+    if (this.unreadBytes > (responseRoom.isFull ? 0 : UNREAD_BYTES_MAX)) return false
+    return !mayBeLarge || responseRoom.ask(this, 0)
+  }
+
+  send(pieces: readonly Buffer[]): void {
+    if (this.#isClosed || pieces.length === 0) return
+    if (this.#pieces.length === 0) this.#ground.clock.endOfJob(this.#flushAndProceed)
+    let bytes = 0
+    for (const piece of pieces) {
+      this.#pieces.push(piece)
+      bytes += piece.length
+    }
+    this.#piecesBytes += bytes
+    this.#ground.responseRoom.change(bytes)
+    this.#ground.metrics.bytesSent.add(bytes)
+  }
+
+  /** Looks at what the channel still has queued. `handedBytes` were given to it since the last look. */
+  measure(handedBytes = 0): void {
+    if (this.#isClosed) return
+    const queuedBytes = this.#channel.queuedBytes()
+    const goneBytes = this.#queuedBytes + handedBytes - queuedBytes
+    if (goneBytes > 0 || this.#queuedBytes === 0) this.#progressMs = this.#ground.clock.monotonic()
+    this.#queuedBytes = queuedBytes
+    this.#ground.responseRoom.change(-goneBytes)
+  }
+
+  /** Sends what there is, and closes the channel after it. */
+  end(): void {
+    this.#flush()
+    this.#channel.end(CLOSE_GRACE_MS)
+  }
+
+  /** The channel is closed, or being destroyed. */
+  close(): void {
+    this.#ground.responseRoom.change(-this.unreadBytes)
+    this.#ground.responseRoom.leave(this)
+    this.#pieces = []
+    this.#piecesBytes = this.#queuedBytes = 0
+    this.#isClosed = true
+  }
+
+  evict(): void {
+    this.#owner.expel('its client does not read its responses, and others wait for the memory')
+  }
+
+  onRoom(): void {
+    this.#owner.proceed()
+  }
+
+  readonly #flushAndProceed = (): void => {
+    this.#flush()
+    this.#owner.proceed()
+  }
+
+  #flush(): void {
+    const pieces = this.#pieces
+    if (pieces.length === 0) return
+    const bytes = this.#piecesBytes
+    this.#pieces = []
+    this.#piecesBytes = 0
+    if (this.#channel.writeAll !== undefined) this.#channel.writeAll(pieces)
+    else for (const piece of pieces) this.#channel.write(piece)
+    this.measure(bytes)
+  }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the access rules mean for a Kafka client: to read a topic is to subscribe to its name, to write is to publish there (D-853, D-854).
+import type { Access, Security } from '#broker'
+import type { Caller, Rights } from '../service.ts'
+
+/** Below it rules name consumer groups. */
+export const GROUPS = '$kafka/group/'
+
+/** Kafka's messages are acknowledged and may come twice. */
+export const KAFKA_QOS = 1
+/** Decisions remembered for one connection; beyond it the memory is emptied and fills again. */
+const REMEMBERED_MAX = 1024
+/** Longer names are decided each time: a client could fill the memory with them. */
+const REMEMBERED_LENGTH_MAX = 256
+
+/** Of a client that has not been let in. */
+export const NO_RIGHTS: Rights = Object.freeze({
+  sees: () => false,
+  mayRead: () => false,
+  mayWrite: () => false,
+  mayManage: () => false,
+  seesGroup: () => false,
+  mayUseGroup: () => false,
+})
+
+export class RuleRights implements Rights {
+  readonly #security: Pick<Security, 'version' | 'metrics'>
+  readonly #access: Access
+  readonly #caller: Pick<Caller, 'refused'>
+  /** By filter. Consumers ask about the same topics with every fetch. */
+  readonly #readable = new Map<string, boolean>()
+  #version = 0
+  #account: Access['account']
+
+  constructor(security: Pick<Security, 'version' | 'metrics'>, access: Access, caller: Pick<Caller, 'refused'>) {
+    this.#security = security
+    this.#access = access
+    this.#caller = caller
+  }
+
+  sees(topic: string, filter?: string): boolean {
+    return this.#reads(filter ?? topic) || (filter === undefined && this.#writes(topic))
+  }
+
+  mayRead(topic: string, filter?: string): boolean {
+    return this.#reads(filter ?? topic) || this.#deny('subscribe', 'read the topic', { topic, filter })
+  }
+
+  mayWrite(topic: string): boolean {
+    return this.#writes(topic) || this.#deny('publish', 'write to the topic', { topic })
+  }
+
+  mayManage(topic: string, filter?: string): boolean {
+    const may = this.#reads(filter ?? topic) && this.#writes(topic)
+    return may || this.#deny('publish', 'both read and write the topic, which it needs to manage it', { topic, filter })
+  }
+
+  /** The id is one level, whatever its characters, so that a rule about '$kafka/group/+' is about all groups. */
+  seesGroup(group: string): boolean {
+    return this.#access.mayUse(GROUPS + group.replace(/[/+#%]/g, encodeURIComponent))
+  }
+
+  mayUseGroup(group: string): boolean {
+    return this.seesGroup(group) || this.#deny('subscribe', 'use the consumer group', { group })
+  }
+
+  #reads(filter: string): boolean {
+    const { version } = this.#security
+    const { account } = this.#access
+    if (version !== this.#version || account !== this.#account || this.#readable.size >= REMEMBERED_MAX) this.#readable.clear()
+    this.#version = version
+    this.#account = account
+    const known = this.#readable.get(filter)
+    if (known !== undefined) return known
+    const may = this.#access.maySubscribe(filter, KAFKA_QOS)
+    if (filter.length <= REMEMBERED_LENGTH_MAX) this.#readable.set(filter, may)
+    return may
+  }
+
+  #writes(topic: string): boolean {
+    // Access remembers names, and no topic has one that is longer.
+    return this.#access.mayPublish(topic.slice(0, REMEMBERED_LENGTH_MAX), KAFKA_QOS, false)
+  }
+
+  #deny(action: 'publish' | 'subscribe', what: string, fields: Readonly<Record<string, string | undefined>>): false {
+    this.#security.metrics.denied[action].add(1)
+    this.#caller.refused(`a Kafka request is refused: the rules do not let its client ${what}`, fields)
+    return false
+  }
+}

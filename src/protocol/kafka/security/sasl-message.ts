@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// The one message that a client sends in SASL PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628).
+//
+//   plain  := [on behalf of] NUL user name NUL password
+//   bearer := ('n' | 'y') ',' ['a=' on behalf of] ',' 0x01 *(key '=' value 0x01) 0x01          one key is 'auth', with 'Bearer ' and the token
+
+export interface Secret {
+  /** Empty when the secret says who the client is. */
+  readonly userName: string
+  readonly password: Buffer
+  /** The user for whom the client wants to act; empty for itself. */
+  readonly onBehalfOf: string
+}
+
+/** Undefined when the message does not follow the grammar. */
+export function readPlain(message: Buffer): Secret | undefined {
+  const first = message.indexOf(0)
+  const second = message.indexOf(0, first + 1)
+  if (first < 0 || second < 0) return undefined
+  const password = Buffer.from(message.subarray(second + 1))
+  return { onBehalfOf: message.toString('utf8', 0, first), userName: message.toString('utf8', first + 1, second), password }
+}
+
+/** Undefined when the message does not follow the grammar. */
+export function readBearer(message: Buffer): Secret | undefined {
+  const [header = '', ...pairs] = message.toString('utf8').split('\u0001')
+  const named = /^[ny],(?:a=([^,]*))?,$/.exec(header)
+  const token = /^auth=bearer +(\S+)$/i.exec(pairs.find((pair) => pair.startsWith('auth=')) ?? '')?.[1]
+  if (named === null || token === undefined) return undefined
+  return { onBehalfOf: (named[1] ?? '').replaceAll('=2C', ',').replaceAll('=3D', '='), userName: '', password: Buffer.from(token) }
+}

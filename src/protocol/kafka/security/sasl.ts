@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// SaslHandshake and SaslAuthenticate. After version 0 of the handshake the messages of the mechanism come in frames of their own, without a header.
+import type { Clock } from '#base/port/clock'
+import { api } from '../codec/api.ts'
+import { array, bytes, int16, int64, nullableString, string } from '../codec/field.ts'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { type Caller, type Service, serve } from '../service.ts'
+import type { Login } from './login.ts'
+
+export const SASL_HANDSHAKE = api(
+  { name: 'SaslHandshake', key: 17, versions: [0, 1] },
+  { mechanism: string },
+  { error: int16, mechanisms: array(string) },
+)
+
+export const SASL_AUTHENTICATE = api(
+  { name: 'SaslAuthenticate', key: 36, versions: [0, 2], flexibleFrom: 2 },
+  { message: bytes },
+  { error: int16, errorMessage: nullableString.or(null), message: bytes, lifetimeMs: int64.since(1, 0) },
+)
+
+const NOTHING = Buffer.alloc(0)
+
+export function saslServices(clock: Clock, loginOf: (caller: Caller) => Login): readonly Service[] {
+  const handshake = serve(SASL_HANDSHAKE, ({ mechanism }, { caller, version, clientId }) => {
+    const login = loginOf(caller)
+    const { mechanisms } = login
+    if (login.isExchanging) {
+      caller.close('its client has chosen a SASL mechanism twice')
+      return { error: KAFKA_ERROR.illegalSaslState, mechanisms }
+    }
+    const refusal = login.choose(mechanism, clientId, version === 0)
+    if (refusal !== undefined) caller.close(refusal.why)
+    return { error: refusal === undefined ? KAFKA_ERROR.none : KAFKA_ERROR.unsupportedSaslMechanism, mechanisms }
+  })
+  const authenticate = serve(SASL_AUTHENTICATE, async ({ message }, { caller }) => {
+    const login = loginOf(caller)
+    const error = login.isExchanging ? KAFKA_ERROR.saslAuthenticationFailed : KAFKA_ERROR.illegalSaslState
+    const outcome = await login.respond(message)
+    if (outcome.kind === 'refused') {
+      caller.close(outcome.why)
+      // Clients give up for good when they are told that a login has failed. They try again when the connection just ends.
+      return outcome.mayPass === true ? undefined : { error, errorMessage: `the connection is closed: ${outcome.why}`, message: NOTHING }
+    }
+    // With a lifetime, clients log in again on the same connection before it is over (KIP-368).
+    const leftMs = outcome.kind === 'accepted' ? login.expiresAtMs - clock.realtime() : Number.POSITIVE_INFINITY
+    return { error: KAFKA_ERROR.none, message: outcome.data, lifetimeMs: Number.isFinite(leftMs) ? Math.max(1, Math.floor(leftMs)) : 0 }
+  })
+  return [handshake, authenticate]
+}
+
+/** The frame that answers a message without a header, in pieces. Such a client is told of a refusal only by the end of its connection. */
+export async function respondRaw(login: Login, caller: Caller, message: Buffer): Promise<readonly Buffer[]> {
+  const outcome = await login.respond(message)
+  if (outcome.kind === 'refused') {
+    caller.close(outcome.why)
+    return []
+  }
+  const frame = Buffer.concat([Buffer.alloc(4), outcome.data])
+  frame.writeInt32BE(outcome.data.length, 0)
+  return [frame]
+}
