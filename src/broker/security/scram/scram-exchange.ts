@@ -87,7 +87,8 @@ export class ScramExchange implements Exchange {
     const last = parseClientFinal(data)
     if ('flaw' in last) return { kind: 'invalid', why: last.flaw }
     // librdkafka before 2.6.1 puts its own part before the nonce once more. The proof covers the whole of it either way.
-    if (last.nonce !== nonce && last.nonce !== first.nonce + nonce) return { kind: 'invalid', why: 'the nonce is not the one that was given' }
+    if (last.nonce !== nonce && last.nonce !== first.nonce + nonce)
+      return { kind: 'invalid', why: 'the nonce is not the one that was given' }
     if (last.channelBinding.toString('utf8') !== first.gs2Header) return { kind: 'invalid', why: 'the channel binding has changed' }
     const { hashing } = this.#ground
     const signed = `${first.bare},${serverFirst},${last.withoutProof}`

@@ -12,7 +12,7 @@ export interface Brokers {
   readonly self: number
   /** The same on all nodes. */
   readonly clusterId: string
-  /** By ascending node, and never empty. This one is among them if it serves Kafka clients, or knows of none that does. */
+  /** By ascending node, and never empty. This one is among them if it serves Kafka clients and reaches the metadata, or knows of no other. */
   readonly live: readonly number[]
   /** Where this client reaches each of them. */
   addressesFor(caller: Caller): readonly BrokerAddress[]

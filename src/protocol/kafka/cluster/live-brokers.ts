@@ -171,7 +171,9 @@ export class LiveBrokers implements Brokers, Component {
 
   #update(): void {
     const others = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined).map(([node]) => node)
-    const live = (this.#serves || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
+    // Without the metadata it sends its clients to the others, as they do with theirs.
+    const isOfUse = this.#serves && this.#context.standing?.hasMetadata !== false
+    const live = (isOfUse || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
     if (this.#isStopped || live.join() === this.#live.join()) return
     this.#live = live
     if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })

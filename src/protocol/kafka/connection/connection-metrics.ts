@@ -26,7 +26,10 @@ export function createConnectionMetrics(metrics: Metrics, gauges: ConnectionGaug
   metrics.gauge('robustmq_kafka_request_memory_bytes', 'Of Kafka requests that are being received or worked on.', gauges.requestBytes)
   metrics.gauge('robustmq_kafka_response_memory_bytes', 'Of Kafka responses that their clients have not read yet.', gauges.responseBytes)
   return Object.freeze({
-    refused: metrics.counter('robustmq_kafka_connections_refused_total', 'Kafka connections that the node has closed for a reason it has logged.'),
+    refused: metrics.counter(
+      'robustmq_kafka_connections_refused_total',
+      'Kafka connections that the node has closed for a reason it has logged.',
+    ),
     bytesReceived: metrics.counter('robustmq_kafka_bytes_received_total', 'Bytes received from Kafka clients.'),
     bytesSent: metrics.counter('robustmq_kafka_bytes_sent_total', 'Bytes sent to Kafka clients.'),
   })
@@ -34,5 +37,7 @@ export function createConnectionMetrics(metrics: Metrics, gauges: ConnectionGaug
 
 export const createRequestMetrics = (metrics: Metrics, api: string): RequestMetrics => ({
   count: metrics.counter('robustmq_kafka_requests_total', 'Kafka requests, by kind.', { api }),
-  seconds: metrics.counter('robustmq_kafka_request_seconds_total', 'Time until Kafka requests were answered, waiting included, by kind.', { api }),
+  seconds: metrics.counter('robustmq_kafka_request_seconds_total', 'Time until Kafka requests were answered, waiting included, by kind.', {
+    api,
+  }),
 })

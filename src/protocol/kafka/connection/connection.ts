@@ -170,7 +170,8 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     const refusal = this.login.review()
     if (refusal !== undefined) this.expel(refusal.why)
     else if (!this.login.isWelcome) this.expel('its client has not logged in within 30 seconds')
-    else if (this.#intake.frames.bytes > 0 || this.#outlet.unreadBytes > 0) this.expel('its client has stopped in the middle of a request or response')
+    else if (this.#intake.frames.bytes > 0 || this.#outlet.unreadBytes > 0)
+      this.expel('its client has stopped in the middle of a request or response')
     // Clients keep connections that they do not need, and open them again when they do: that is no refusal.
     else this.destroy()
   }

@@ -5,7 +5,11 @@ import { SMALL_BYTES } from './intake.ts'
 const HTTP_BEGINNINGS = ['GET ', 'POST', 'PUT ', 'HEAD', 'DELE', 'OPTI', 'PRI ']
 
 /** Why the connection is closed; undefined when the request may come. */
-export function objectionToSize(size: number, bytesMax: number, { isFirst, isWelcome }: { isFirst: boolean; isWelcome: boolean }): string | undefined {
+export function objectionToSize(
+  size: number,
+  bytesMax: number,
+  { isFirst, isWelcome }: { isFirst: boolean; isWelcome: boolean },
+): string | undefined {
   const stranger = isFirst ? strangerOf(size) : undefined
   if (stranger !== undefined) return stranger
   if (size < 0 || size > bytesMax) return 'a request is larger than kafka.request_bytes_max'
@@ -15,7 +19,8 @@ export function objectionToSize(size: number, bytesMax: number, { isFirst, isWel
 function strangerOf(size: number): string | undefined {
   const bytes = Buffer.alloc(4)
   bytes.writeInt32BE(size)
-  if (bytes[0] === 0x16 && bytes[1] === 0x03) return 'its client speaks TLS, and this port does not: use kafka.tls_port, or turn TLS off in the client'
+  if (bytes[0] === 0x16 && bytes[1] === 0x03)
+    return 'its client speaks TLS, and this port does not: use kafka.tls_port, or turn TLS off in the client'
   if (HTTP_BEGINNINGS.includes(bytes.toString('latin1'))) return 'its client speaks HTTP, and this port is for Kafka clients'
   return bytes[0] === 0x10 && bytes[1] !== 0 ? 'its client seems to speak MQTT, and this port is for Kafka clients' : undefined
 }

@@ -71,7 +71,11 @@ export const describeAcls = (clock: Clock, rules: () => readonly RuleRow[]): Ser
       resources.set(key, resource)
     })
     if (count <= ELEMENTS_MAX) return { error: KAFKA_ERROR.none, resources: [...resources.values()] }
-    return { error: KAFKA_ERROR.invalidRequest, errorMessage: `more than ${ELEMENTS_MAX} rules match: name a user or a topic`, resources: [] }
+    return {
+      error: KAFKA_ERROR.invalidRequest,
+      errorMessage: `more than ${ELEMENTS_MAX} rules match: name a user or a topic`,
+      resources: [],
+    }
   })
 
 function* aclsOf(rules: readonly RuleRow[]): Generator<Acl> {

@@ -98,7 +98,8 @@ export class Login {
   admit(clientId: string): LoginRefusal | undefined {
     if (this.#choice !== undefined) return refused('its client has sent another request in the middle of SASL')
     if (this.#access !== undefined) return undefined
-    if (!this.isWelcome) return refused('its client has not logged in by SASL, and others than users may not connect (security.allow_anonymous)')
+    if (!this.isWelcome)
+      return refused('its client has not logged in by SASL, and others than users may not connect (security.allow_anonymous)')
     return this.#enter(this.#certified, clientId)
   }
 
