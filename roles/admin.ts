@@ -11,16 +11,19 @@ import { commandLineOf } from '#cli'
 import type { ClusterTables } from '#contract/client/cluster-table'
 import type { EveryNode } from '#contract/client/every-node'
 import type { Ingest } from '#contract/http/ingest'
+import type { RegistryRoute } from '#contract/http/registry-route'
 import { type ApiRoute, hasRole } from '#contract/http/route'
 import { nobodyListens, openTunnel } from '#runtime'
 import {
   type ApiOptions,
   answerForAnyNode,
+  BasicLogins,
   type ConsoleFile,
   configRoutes,
   createAdminApp,
   createApi,
   createIngestApp,
+  createRegistryApp,
   type HttpListener,
   HttpServer,
   type MetricsSource,
@@ -54,6 +57,14 @@ export interface AdminView extends NodeView {
   readonly connections: () => number
 }
 
+/** What a node that serves clients has on its admin port besides the admin API. */
+export interface OtherApis {
+  /** Takes messages that come by HTTP. */
+  readonly ingest?: Ingest
+  /** The schema registry for Kafka clients. */
+  readonly registry?: readonly RegistryRoute[]
+}
+
 export interface AdminParts {
   /** Starts first, so that health can be asked while the rest starts. */
   readonly server: readonly Component[]
@@ -61,7 +72,7 @@ export interface AdminParts {
   readonly access: readonly Component[]
 }
 
-/** `routes`: those of all layers of the node. `ingest`: takes messages that come by HTTP. When the server is turned off, there is none, and other nodes can still ask. */
+/** `routes`: those of all layers of the node. When the server is turned off, there is none, and other nodes can still ask. */
 export function composeAdmin(
   ports: Ports,
   config: Config,
@@ -69,7 +80,7 @@ export function composeAdmin(
   nodes: EveryNode,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
-  ingest?: Ingest,
+  { ingest, registry = [] }: OtherApis = {},
 ): AdminParts {
   const { nodeId, clusterName, roles } = config
   const { process } = view
@@ -104,7 +115,20 @@ export function composeAdmin(
   }
   const api = createApi([...operatorRoutes(access), ...ofAll], apiOptions)
   const metrics = config.prometheus.enable ? view.metrics : undefined
-  const app = createAdminApp({ ...view, logger, metrics, api, ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }) })
+  const logins = new BasicLogins(access, ports.hashing)
+  const registryApp = createRegistryApp(registry, {
+    ...apiOptions,
+    open: config.admin.registryOpen,
+    identify: logins.identify.bind(logins),
+  })
+  const app = createAdminApp({
+    ...view,
+    logger,
+    metrics,
+    api,
+    registry: registryApp,
+    ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }),
+  })
   const options = {
     host: config.httpHost,
     port: config.httpPort,

@@ -119,7 +119,7 @@ export function composeMember(
   const shown = viewOf(view, host, messaging.connections)
   const health = composeHealth(ports, config, alarms, nodes, shown, host)
   const routes = [...messaging.routes, ...service.routes(), ...backupsOf(ports, config, host, engine), ...health.routes]
-  const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging.ingest)
+  const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
   const tokens = new UsedTokens(clock, service.tables)
   joins?.open(tokens)
   const starting = [service, tokens, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components]

@@ -5,25 +5,23 @@ import { isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
+import { registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
 import type { EveryNode } from '#contract/client/every-node'
-import type { Ingest } from '#contract/http/ingest'
 import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
 import { Broker, type ClusterSide, composeKafka, decodeMessageProperties, encodeMessageProperties } from '#protocol'
 import type { RaftHost } from '#raft'
-import type { AdminView, NodeView } from '../admin.ts'
+import type { AdminView, NodeView, OtherApis } from '../admin.ts'
 import { raftGroupReport } from '../group-ids.ts'
 
-export interface MessagingParts {
+export interface MessagingParts extends OtherApis {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
   /** Of clients, open now. */
   readonly connections: () => number
-  /** Takes messages that come by HTTP. */
-  readonly ingest?: Ingest
 }
 
 export function composeMessaging(
@@ -81,6 +79,7 @@ export function composeMessaging(
     routes,
     connections: () => broker.connections,
     ingest: connectors.ingest,
+    registry: registryRoutes(broker.shared.schemas, broker.shared.guards),
   }
 }
 

@@ -64,6 +64,6 @@ export function composeNode(given: Ports, config: Config, view: NodeView, cluste
   const shown = viewOf(view, host, messaging.connections)
   const health = composeHealth(ports, config, alarms, nodes, shown, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backupsOf(ports, config, host, engine), ...health.routes]
-  const { server, access } = composeAdmin(ports, config, shown, nodes, meta.tables, routes, messaging.ingest)
+  const { server, access } = composeAdmin(ports, config, shown, nodes, meta.tables, routes, messaging)
   return [spare, ...server, host, meta, ...access, ...messaging.components, ...health.components]
 }

@@ -133,6 +133,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'system/', mayImport: ['metric/'] },
     { part: 'listener/', mayImport: ['network/', 'metric/'] },
     { part: 'security/', mayImport: ['metric/'] },
+    { part: 'registry/', mayImport: ['schema/'] },
     { part: 'schema/', mayImport: ['metric/'] },
     { part: 'trace/', mayImport: [] },
     { part: 'telemetry/', mayImport: [] },

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Looks at the messages of topics that have a schema, and tells what is wrong with them.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Counter, Metrics } from '#base/port/metrics'
 import type { MessageProperties } from '#contract/client/message-client'
 import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard, type TopicPolicy } from '#messaging'
@@ -44,6 +46,13 @@ export class SchemaGuards {
   /** Settings of the topics that a schema is for. */
   usersOf(schema: string): readonly TopicPolicy[] {
     return this.#topics.filter((topic) => topic.schema === schema)
+  }
+
+  /** Throws conflict while topics have the schema. */
+  demandUnused(schema: string): void {
+    const [user] = this.usersOf(schema)
+    if (user !== undefined)
+      throw new PlatformError(ERROR_CODES.conflict, `the topics '${user.filter}' have the schema '${schema}': change their settings first`)
   }
 
   warnings(): readonly string[] {

@@ -15,6 +15,8 @@ export interface Misfit {
 export interface CompiledSchema {
   /** What is wrong with the payload `bytes[start, end)`; undefined when it fits. Its time is bounded, whatever the payload is. */
   check(bytes: Buffer, start: number, end: number): Misfit | undefined
+  /** Checks what follows the id in a payload that begins with one, where that is more than the value. */
+  readonly framed?: Pick<CompiledSchema, 'check'>
   /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. */
   obstacleFor(later: CompiledSchema): string | undefined
 }
@@ -24,8 +26,14 @@ export interface SchemaLanguage {
   load(): Promise<SchemaCompiler>
 }
 
-/** Throws anything when the text is no schema. */
-export type SchemaCompiler = (text: string) => CompiledSchema
+/** Another schema of the same language, under the name by which a schema uses it. */
+export interface UsedSchema {
+  readonly name: string
+  readonly text: string
+}
+
+/** Throws anything when the text is no schema. In `used`, each stands behind those that it uses itself. */
+export type SchemaCompiler = (text: string, used?: readonly UsedSchema[]) => CompiledSchema
 
 /** Larger payloads are not looked at. */
 export const PAYLOAD_BYTES_MAX = 1024 * 1024

@@ -1,75 +1,67 @@
 // SPDX-License-Identifier: Apache-2.0
-// The schemas that the cluster keeps: numbered versions of subjects. Every node has all of them in memory.
+// The schemas that the cluster keeps, as numbered versions of subjects: which versions may be added and deleted, and whether a payload fits.
 //
-// The id of a version is the name of its entry, and the next one is free only once: whoever adds a version has seen all that were added before, on whichever node.
-import { messageOf, PlatformError } from '#base/error'
+//   payload := value  |  0x00, id u32, value          The second is what serializers for Kafka write.
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
-import { type CompiledSchema, DEPTH_MAX, type Misfit, misfit, PAYLOAD_BYTES_MAX, type SchemaCompiler } from './schema-language.ts'
-import { SCHEMA_LANGUAGES, SCHEMA_TYPES, type SchemaType } from './schema-languages.ts'
-
-export const COMPATIBILITIES = ['backward', 'forward', 'full', 'none'] as const
-/** 'backward': a new version reads what was written by the one before. 'forward': the one before reads what is written by the new one. */
-export type Compatibility = (typeof COMPATIBILITIES)[number]
-
-interface StoredVersion {
-  readonly subject: string
-  readonly version: number
-  readonly type: SchemaType
-  readonly schema: string
-  readonly createdMs: number
-  /** Only its numbers are still of use, so that they are not given again. */
-  readonly isDeleted?: true
-}
-
-export interface SchemaVersion extends Omit<StoredVersion, 'isDeleted'> {
-  /** Of one counter for all subjects. */
-  readonly id: number
-}
+import type { ClusterTables } from '#contract/client/cluster-table'
+import { CompiledSchemas } from './compiled-schemas.ts'
+import { identityOf, type SchemaSource } from './schema-identity.ts'
+import { type CompiledSchema, type Misfit, misfit, PAYLOAD_BYTES_MAX } from './schema-language.ts'
+import { ALL_SUBJECTS, COMPATIBILITIES, type Compatibility, MODES, type Mode, SchemaSetting } from './schema-setting.ts'
+import { type GivenNumbers, type SchemaVersion, SchemaVersions } from './schema-versions.ts'
 
 export interface Subject {
   readonly name: string
   readonly compatibility: Compatibility
-  /** The newest first. */
+  /** The newest first, without the deleted ones. */
   readonly versions: readonly SchemaVersion[]
 }
 
-/** The text of a schema. */
-export const SCHEMA_BYTES_MAX = 64 * 1024
-/** Of all schemas together, and so much for each besides its text. */
-const TOTAL_BYTES_MAX = 16 * 1024 * 1024
-const ENTRY_BYTES = 256
-/** Payloads are compared with so many versions, the newest first. */
+export interface AddOptions extends GivenNumbers {
+  /** Which version, when it is the same schema, stands for the new one: only the newest (default), or any. */
+  readonly reuse?: 'newest' | 'any'
+}
+
+/** Payloads without an id are compared with so many versions, the newest first. */
 const VERSIONS_CHECKED = 16
+const FRAME_BYTES = 5
 
 export class SchemaRegistry {
-  readonly #versions: ClusterTable<StoredVersion>
-  readonly #rules: ClusterTable<{ readonly compatibility: Compatibility }>
+  readonly versions: SchemaVersions
+  readonly compatibility: SchemaSetting<Compatibility>
+  readonly mode: SchemaSetting<Mode>
   readonly #clock: Clock
+  readonly #compiled: CompiledSchemas
   readonly #subjects = new Map<string, Subject>()
-  /** What is needed for each language, or why it is not there. */
-  readonly #compilers = new Map<SchemaType, SchemaCompiler | string>()
-  /** By id; a text says why there is none. */
-  readonly #compiled = new Map<number, CompiledSchema | string>()
+  #isStarted = false
 
   constructor(tables: ClusterTables, clock: Clock) {
-    this.#versions = tables.table('schemas', readVersion)
-    this.#rules = tables.table('schema-compatibility', readRule)
+    this.versions = new SchemaVersions(tables, clock)
+    this.compatibility = new SchemaSetting<Compatibility>(tables, 'compatibility', COMPATIBILITIES)
+    this.mode = new SchemaSetting<Mode>(tables, 'mode', MODES)
     this.#clock = clock
+    this.#compiled = new CompiledSchemas(this.versions)
   }
 
   /** Resolves when payloads can be checked. */
   async start(): Promise<void> {
-    await this.#rules.follow(() => this.#arrange())
-    await this.#versions.follow(() => {
+    await Promise.all([this.compatibility.follow(() => this.#arrange()), this.mode.follow(() => undefined)])
+    await this.versions.follow(() => {
       this.#arrange()
-      void this.#loadAll()
+      void this.#compiled.update()
     })
-    await this.#loadAll()
+    await this.#compiled.update()
+    this.#isStarted = true
   }
 
-  /** By name. */
+  /** Before, it seems to be empty. */
+  get isStarted(): boolean {
+    return this.#isStarted
+  }
+
+  /** By name. Those that have a version which is not deleted. */
   get subjects(): ReadonlyMap<string, Subject> {
     return this.#subjects
   }
@@ -79,8 +71,16 @@ export class SchemaRegistry {
     let first: Misfit | undefined
     const versions = this.#subjects.get(subject)?.versions ?? []
     if (versions.length > 0 && end - start > PAYLOAD_BYTES_MAX) return misfit('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
+    const named = end - start >= FRAME_BYTES && bytes[start] === 0 ? withId(versions, bytes.readUInt32BE(start + 1)) : undefined
+    if (named !== undefined) {
+      const compiled = this.#compiled.of(named)
+      if (typeof compiled === 'string') return undefined
+      first = (compiled.framed ?? compiled).check(bytes, start + FRAME_BYTES, end)
+      // Otherwise it may be a plain value of Avro that begins with these bytes.
+      if (first === undefined) return undefined
+    }
     for (let at = 0; at < versions.length && at < VERSIONS_CHECKED; at++) {
-      const compiled = this.#schemaOf(versions[at] as SchemaVersion)
+      const compiled = this.#compiled.of(versions[at] as SchemaVersion)
       if (typeof compiled === 'string') return undefined
       const found = compiled.check(bytes, start, end)
       if (found === undefined) return undefined
@@ -95,145 +95,98 @@ export class SchemaRegistry {
     if (versions === undefined) return `there is no schema '${subject}'`
     return versions
       .slice(0, VERSIONS_CHECKED)
-      .map((version) => this.#schemaOf(version))
+      .map((version) => this.#compiled.of(version))
       .find((compiled) => typeof compiled === 'string')
   }
 
-  /** Adds a version, unless the newest one is the same. Rejects with configInvalid, conflict when it does not go with the one before, tooLarge, quotaExceeded and platformUnsupported. */
-  async add(name: string, type: SchemaType, schema: string): Promise<SchemaVersion> {
-    const compiled = await this.#compileNew(type, schema)
+  /**
+   * Adds a version, or gives the one that is the same. Rejects with configInvalid, conflict when it does not go with the versions before, notPermitted when the mode
+   * forbids it, tooLarge, quotaExceeded and platformUnsupported.
+   */
+  async add(name: string, source: SchemaSource, options: AddOptions = {}): Promise<SchemaVersion> {
+    await this.versions.catchUp()
+    const compiled = await this.#compiled.compile(source)
+    const identity = identityOf(source)
     for (;;) {
-      const subject = this.#subjects.get(name)
-      const newest = subject?.versions[0]
-      if (newest?.type === type && newest.schema === schema) return newest
-      const compatibility = subject?.compatibility ?? 'none'
-      const obstacle = newest && this.#obstacleBetween(newest, type, compiled, compatibility)
-      if (obstacle !== undefined) {
-        const rule = `(compatibility of '${name}' with version ${newest?.version}: ${compatibility})`
-        throw new PlatformError(ERROR_CODES.conflict, `${obstacle} ${rule}`)
-      }
-      const entries = [...this.#versions.entries]
-      const bytes = entries.reduce((sum, [, entry]) => sum + entry.schema.length + ENTRY_BYTES, schema.length)
-      if (bytes > TOTAL_BYTES_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, 'there is no room for more schemas: delete some')
-      const id = Math.max(0, ...entries.map(([key]) => Number(key))) + 1
-      const version = Math.max(0, ...entries.map(([, entry]) => (entry.subject === name ? entry.version : 0))) + 1
-      const entry = { subject: name, version, type, schema, createdMs: this.#clock.realtime() }
-      if (!(await this.#versions.add(String(id), entry))) continue
-      await this.#sweep()
-      return { ...entry, id }
+      const serial = this.versions.nextSerial
+      const versions = this.#subjects.get(name)?.versions ?? []
+      const same = (options.reuse === 'any' ? versions : versions.slice(0, 1)).find((one) => one.identity === identity)
+      if (same !== undefined && (options.id ?? same.id) === same.id) return same
+      this.demandWritable(name)
+      this.#demandFree(name, identity, options)
+      const obstacle = this.mode.of(name) === 'import' ? undefined : await this.#obstacleAmong(name, source, compiled)
+      if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
+      const added = await this.versions.add(serial, name, source, options)
+      if (added !== undefined) return added
     }
   }
 
-  /** Deletes one version, or all. False when there is none. */
-  async remove(name: string, version?: number): Promise<boolean> {
-    const versions = (this.#subjects.get(name)?.versions ?? []).filter((one) => version === undefined || one.version === version)
-    for (const { id, ...entry } of versions) await this.#versions.put(String(id), { ...entry, schema: '', isDeleted: true })
-    if (!this.#subjects.has(name)) await this.#rules.remove(name)
-    await this.#sweep()
-    return versions.length > 0
+  /** Why a schema could not follow the version `before`; by default those that the compatibility of the subject names. Rejects when it is no schema. */
+  async obstacleFor(name: string, source: SchemaSource, before?: SchemaVersion): Promise<string | undefined> {
+    return await this.#obstacleAmong(name, source, await this.#compiled.compile(source), before)
   }
 
-  async setCompatibility(name: string, compatibility: Compatibility): Promise<void> {
-    await this.#rules.put(name, { compatibility })
+  /** Deletes versions of a subject. Those that are not erased can still be found by their ids. Rejects with conflict while another version refers to one, and notPermitted. */
+  async remove(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): Promise<void> {
+    this.demandWritable(name)
+    const leaving = new Set(versions.map(({ serial }) => serial))
+    const referrer = versions
+      .flatMap((version) => this.versions.referrersOf(version))
+      .find(({ serial, isDeleted }) => !leaving.has(serial) && (how === 'erase' || !isDeleted))
+    if (referrer !== undefined)
+      throw new PlatformError(ERROR_CODES.conflict, `version ${referrer.version} of '${referrer.subject}' refers to '${name}'`)
+    for (const version of versions) await this.versions[how](version)
+    if (!this.#subjects.has(name)) await Promise.all([this.compatibility.remove(name), this.mode.remove(name)])
   }
 
-  /** Compiles a text and keeps nothing. */
-  async #compileNew(type: SchemaType, schema: string): Promise<CompiledSchema> {
-    if (Buffer.byteLength(schema) > SCHEMA_BYTES_MAX)
-      throw new PlatformError(ERROR_CODES.tooLarge, `a schema has at most ${SCHEMA_BYTES_MAX} bytes`)
-    if (depthOf(schema) > DEPTH_MAX) throw new PlatformError(ERROR_CODES.configInvalid, `it is nested deeper than ${DEPTH_MAX} levels`)
-    const compile = await SCHEMA_LANGUAGES[type].load()
-    this.#compilers.set(type, compile)
-    try {
-      return compile(schema)
-    } catch (error) {
-      throw new PlatformError(ERROR_CODES.configInvalid, messageOf(error))
+  /** Throws notPermitted when the mode of the subject allows no changes. */
+  demandWritable(name: string): void {
+    if (this.mode.of(ALL_SUBJECTS) === 'readonly-override' || this.mode.of(name).startsWith('readonly'))
+      throw new PlatformError(ERROR_CODES.notPermitted, `${name === ALL_SUBJECTS ? 'the registry' : `'${name}'`} is in read-only mode`)
+  }
+
+  #demandFree(name: string, identity: string, { id, version }: GivenNumbers): void {
+    const refuse = (why: string): never => {
+      throw new PlatformError(ERROR_CODES.notPermitted, why)
     }
+    if (this.mode.of(name) !== 'import') {
+      if (id !== undefined || version !== undefined) refuse(`'${name}' is not in import mode: the registry chooses id and version`)
+    } else if (id === undefined) refuse(`'${name}' is in import mode: a schema has to bring its id`)
+    else if (this.versions.byId.get(id)?.some((one) => one.identity !== identity)) refuse(`another schema has the id ${id}`)
+    else if (version !== undefined && this.versions.find(name, version) !== undefined) refuse(`'${name}' has a version ${version}`)
   }
 
-  /** Why a schema can't follow the version before. */
-  #obstacleBetween(before: SchemaVersion, type: SchemaType, added: CompiledSchema, compatibility: Compatibility): string | undefined {
+  async #obstacleAmong(name: string, { type }: SchemaSource, added: CompiledSchema, only?: SchemaVersion): Promise<string | undefined> {
+    const compatibility = this.compatibility.of(name)
     if (compatibility === 'none') return undefined
-    if (before.type !== type) return `it is in ${type}, and the version before in ${before.type}`
-    const earlier = this.#schemaOf(before)
-    if (typeof earlier === 'string') return earlier
-    const backward = compatibility === 'forward' ? undefined : earlier.obstacleFor(added)
-    if (backward !== undefined) return `it does not take all that fitted before: ${backward}`
-    const forward = compatibility === 'backward' ? undefined : added.obstacleFor(earlier)
-    return forward && `the version before does not take all that fits now: ${forward}`
-  }
-
-  #schemaOf({ id, type, schema }: SchemaVersion): CompiledSchema | string {
-    const known = this.#compiled.get(id)
-    if (known !== undefined) return known
-    const compile = this.#compilers.get(type) ?? 'the schema is not ready yet'
-    if (typeof compile === 'string') return compile
-    const compiled = compiledOr(compile, schema)
-    this.#compiled.set(id, compiled)
-    return compiled
-  }
-
-  /** Rejects never: what is missing is told by `obstacleOf`. */
-  async #loadAll(): Promise<void> {
-    const wanted = new Set([...this.#subjects.values()].flatMap(({ versions }) => versions.map(({ type }) => type)))
-    for (const type of wanted) {
-      if (typeof this.#compilers.get(type) === 'function') continue
-      this.#compilers.set(type, await SCHEMA_LANGUAGES[type].load().catch(messageOf))
+    const versions = only === undefined ? (this.#subjects.get(name)?.versions ?? []) : [only]
+    for (const [at, before] of (compatibility.endsWith('-transitive') ? versions : versions.slice(0, 1)).entries()) {
+      // Each may have to be compiled, which takes milliseconds.
+      if (at > 0) await new Promise<void>((resolve) => void this.#clock.after(0, resolve))
+      const earlier = before.type === type ? this.#compiled.of(before) : `it is in ${type}, and the version before in ${before.type}`
+      const obstacle = typeof earlier === 'string' ? earlier : obstacleBetween(earlier, added, compatibility)
+      if (obstacle !== undefined) return `${obstacle} (compatibility of '${name}' with version ${before.version}: ${compatibility})`
     }
+    return undefined
   }
 
   #arrange(): void {
-    const bySubject = new Map<string, SchemaVersion[]>()
-    for (const [key, { isDeleted, ...entry }] of this.#versions.entries) {
-      if (isDeleted === true) this.#compiled.delete(Number(key))
-      else bySubject.set(entry.subject, [...(bySubject.get(entry.subject) ?? []), { ...entry, id: Number(key) }])
-    }
     this.#subjects.clear()
-    for (const [name, versions] of [...bySubject].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      const compatibility = this.#rules.entries.get(name)?.compatibility ?? 'backward'
-      this.#subjects.set(name, { name, compatibility, versions: versions.sort((a, b) => b.version - a.version) })
-    }
-  }
-
-  /** Removes what is left of deleted versions once later ones have shown that their numbers are taken. */
-  async #sweep(): Promise<void> {
-    const entries = [...this.#versions.entries]
-    const newestId = Math.max(0, ...entries.map(([key]) => Number(key)))
-    for (const [key, { subject, version, isDeleted }] of entries) {
-      if (isDeleted !== true || Number(key) === newestId) continue
-      const isNumberKnown =
-        !this.#subjects.has(subject) || entries.some(([, other]) => other.subject === subject && other.version > version)
-      if (isNumberKnown) await this.#versions.remove(key)
+    for (const [name, all] of [...this.versions.bySubject].sort(([a], [b]) => (a < b ? -1 : 1))) {
+      const versions = all.filter(({ isDeleted }) => !isDeleted)
+      if (versions.length > 0) this.#subjects.set(name, { name, compatibility: this.compatibility.of(name), versions })
     }
   }
 }
 
-function compiledOr(compile: SchemaCompiler, schema: string): CompiledSchema | string {
-  try {
-    return compile(schema)
-  } catch (error) {
-    return messageOf(error)
-  }
+function withId(versions: readonly SchemaVersion[], id: number): SchemaVersion | undefined {
+  for (const version of versions) if (version.id === id) return version
+  return undefined
 }
 
-/** Brackets in brackets: enough to keep those who read the schema from running out of stack. */
-function depthOf(text: string): number {
-  let depth = 0
-  let deepest = 0
-  for (const character of text) {
-    if (character === '{' || character === '[') deepest = Math.max(deepest, ++depth)
-    else if (character === '}' || character === ']') depth--
-  }
-  return deepest
-}
-
-function readVersion(value: unknown): StoredVersion | undefined {
-  const entry = value as Partial<StoredVersion>
-  const isWhole = typeof entry.subject === 'string' && Number.isSafeInteger(entry.version) && typeof entry.schema === 'string'
-  return isWhole && SCHEMA_TYPES.some((type) => type === entry.type) ? (entry as StoredVersion) : undefined
-}
-
-function readRule(value: unknown): { readonly compatibility: Compatibility } | undefined {
-  const compatibility = COMPATIBILITIES.find((one) => one === (value as { readonly compatibility?: unknown }).compatibility)
-  return compatibility && { compatibility }
+function obstacleBetween(earlier: CompiledSchema, added: CompiledSchema, compatibility: Compatibility): string | undefined {
+  const backward = compatibility.startsWith('forward') ? undefined : earlier.obstacleFor(added)
+  if (backward !== undefined) return `it does not take all that fitted before: ${backward}`
+  const forward = compatibility.startsWith('backward') ? undefined : added.obstacleFor(earlier)
+  return forward && `the version before does not take all that fits now: ${forward}`
 }

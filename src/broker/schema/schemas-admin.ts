@@ -7,21 +7,30 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/rfc3339'
 import { type ApiRoute, COUNT_GIVEN, FIRST_QUERY, firstOf, listOf, route, TIME, withField } from '#contract/http/route'
 import type { SchemaGuards } from './schema-guards.ts'
+import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'
 import { SCHEMA_TYPES } from './schema-languages.ts'
-import { COMPATIBILITIES, type SchemaRegistry, type SchemaVersion, type Subject } from './schema-registry.ts'
+import type { SchemaRegistry, Subject } from './schema-registry.ts'
+import { COMPATIBILITIES } from './schema-setting.ts'
+import type { SchemaVersion } from './schema-versions.ts'
 
 const NAME = z
+  .string()
+  .min(1)
+  .max(512)
+  .refine((name) => SUBJECT_NAME.test(name), SUBJECT_NAME_RULE)
+  .describe('Its subject, for Kafka clients.')
+const NEW_NAME = z
   .string()
   .regex(SCHEMA_NAME, 'expected 1 to 128 letters, digits, ".", "_" or "-"')
   .describe('By which settings of topics name it.')
 const VERSION_NUMBER = z.number().int().describe('Counts up from 1 for each schema.')
-const ID = z.number().int().describe('No other version of any schema has the same.')
+const ID = z.number().int().describe('Of one counter for all schemas. Equal texts have the same.')
 const TYPE = z.enum(SCHEMA_TYPES)
 const ON_INVALID = z.enum(ON_INVALIDS).describe('What becomes of a message that does not fit.')
 const COMPATIBILITY = z
   .enum(COMPATIBILITIES)
   .describe(
-    'What a new version must fit. backward: payloads of the version before fit it. forward: payloads that fit it fit the version before. full: both.',
+    'What a new version must fit. backward: payloads of the version before fit it. forward: payloads that fit it fit the version before. full: both. With -transitive, all earlier versions count.',
   )
 
 const TOPICS = z
@@ -87,6 +96,7 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         method: 'post',
         path: '/schemas/{name}',
         summary: 'Add a version of a schema; the first one creates it',
+        params: z.object({ name: NEW_NAME }),
         body: z
           .strictObject({
             type: TYPE,
@@ -100,7 +110,7 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         failures: [ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
       },
       async ({ params: { name }, body: { type, schema } }) =>
-        shownOf(await withField('body.schema', () => registry.add(name, type, schema))),
+        shownOf(await withField('body.schema', () => registry.add(name, { type, schema, references: [] }))),
     ),
     route(
       {
@@ -113,7 +123,8 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
       },
       async ({ params: { name }, body: { compatibility } }) => {
         subjectOf(registry, name)
-        await registry.setCompatibility(name, compatibility)
+        registry.demandWritable(name)
+        await registry.compatibility.set(name, compatibility)
       },
     ),
     route(
@@ -125,8 +136,10 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
       async ({ params: { name } }) => {
-        demandUnused(name, guards)
-        if (!(await registry.remove(name))) throw unknown(name)
+        guards.demandUnused(name)
+        const versions = registry.versions.bySubject.get(name)
+        if (versions === undefined) throw unknown(name)
+        await registry.remove(name, versions, 'erase')
       },
     ),
     route(
@@ -139,9 +152,10 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
       async ({ params: { name, version } }) => {
-        if (subjectOf(registry, name).versions.length === 1) demandUnused(name, guards)
-        if (!(await registry.remove(name, version)))
-          throw new PlatformError(ERROR_CODES.notFound, `the schema '${name}' has no version ${version}`)
+        if (subjectOf(registry, name).versions.length === 1) guards.demandUnused(name)
+        const found = subjectOf(registry, name).versions.find((one) => one.version === version)
+        if (found === undefined) throw new PlatformError(ERROR_CODES.notFound, `the schema '${name}' has no version ${version}`)
+        await registry.remove(name, [found], 'erase')
       },
     ),
   ]
@@ -178,12 +192,6 @@ function subjectOf({ subjects }: SchemaRegistry, name: string): Subject {
 }
 
 const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no schema '${name}'`)
-
-function demandUnused(name: string, guards: SchemaGuards): void {
-  const [user] = guards.usersOf(name)
-  if (user !== undefined)
-    throw new PlatformError(ERROR_CODES.conflict, `the topics '${user.filter}' have the schema '${name}': change their settings first`)
-}
 
 function summaryOf(subject: Subject, registry: SchemaRegistry, guards: SchemaGuards) {
   const [newest] = subject.versions as readonly [SchemaVersion]

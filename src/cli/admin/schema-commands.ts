@@ -38,8 +38,8 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
       operand(
         'RULE',
         'body.compatibility',
-        'backward: payloads of the version before fit the new one; forward: the reverse; full: both; none',
-        ['backward', 'forward', 'full', 'none'],
+        'backward: payloads of the version before fit the new one; forward: the reverse; full: both; none. With -transitive, all earlier versions count',
+        ['backward', 'forward', 'full', 'none', 'backward-transitive', 'forward-transitive', 'full-transitive'],
       ),
     ],
     done: 'new versions of {name}: {compatibility}',

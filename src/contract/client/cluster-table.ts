@@ -11,6 +11,8 @@ export interface ClusterTable<Entry> {
   add(name: string, entry: Entry): Promise<boolean>
   /** False when there is none of this name. */
   remove(name: string): Promise<boolean>
+  /** Resolves when `entries` has the entry of this name, if the cluster had it when this was called. */
+  refresh(name: string): Promise<void>
   /** Tells which names have changed, after `entries` has; first of all names there are. Resolves when it has told for the first time. */
   follow(follower: (changed: readonly string[]) => void): Promise<void>
 }

@@ -99,6 +99,12 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     return deleted > 0
   }
 
+  async refresh(name: string): Promise<void> {
+    const gte = this.#keyOf(name)
+    const { items } = await this.#kv.range({ gte, lt: Buffer.concat([gte, Buffer.of(0)]) })
+    await this.#reached(items[0]?.modRevision ?? 0)
+  }
+
   async follow(follower: (changed: readonly string[]) => void): Promise<void> {
     this.#loading ??= this.#loadFirst().then((changed) => {
       this.#tell(changed)

@@ -27,11 +27,13 @@ export interface AdminOptions {
   readonly api?: Hono
   /** Takes messages at /ingest, with limits of its own. */
   readonly ingest?: Hono
+  /** The schema registry at /registry, with limits of its own. */
+  readonly registry?: Hono
   /** None by default. */
   readonly console?: readonly ConsoleFile[]
 }
 
-export function createAdminApp({ logger, unready, warnings = () => [], metrics, api, ingest, console = [] }: AdminOptions): Hono {
+export function createAdminApp({ logger, unready, warnings = () => [], metrics, api, ingest, registry, console = [] }: AdminOptions): Hono {
   const app = new Hono()
   const log = logger.scope('admin')
 
@@ -39,6 +41,7 @@ export function createAdminApp({ logger, unready, warnings = () => [], metrics, 
   mountConsole(app, console)
   if (api !== undefined) app.route('/', api)
   if (ingest !== undefined) app.route('/', ingest)
+  if (registry !== undefined) app.route('/', registry)
   app.use(
     bodyLimit({
       maxSize: BODY_BYTES_MAX,

@@ -165,7 +165,7 @@ function missingHeader(reply: unknown): Record<string, string> {
 }
 
 /** Whatever the content type says: tools that send JSON often call it something else. */
-function readJson(text: string): unknown {
+export function readJson(text: string): unknown {
   if (text === '') return undefined
   if (depthOf(text) > JSON_DEPTH_MAX)
     throw new RequestProblem([{ field: 'body', message: `expected JSON of at most ${JSON_DEPTH_MAX} levels` }])

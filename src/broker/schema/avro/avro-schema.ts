@@ -93,6 +93,11 @@ function nodeOf(type: Type, known: Map<Type, AvroNode>): AvroNode {
 export const AVRO: SchemaLanguage = {
   load: async () => {
     const { default: avsc } = await loadOptional('avsc', () => import('avsc'))
-    return (text) => new AvroSchema(avsc.Type.forSchema(JSON.parse(text)))
+    return (text, used = []) => {
+      // The library adds every type with a name to it.
+      const registry = Object.create(null) as object
+      for (const other of new Set(used.map((one) => one.text))) avsc.Type.forSchema(JSON.parse(other), { registry })
+      return new AvroSchema(avsc.Type.forSchema(JSON.parse(text), { registry }))
+    }
   },
 }

@@ -4,7 +4,7 @@
 declare module 'avsc' {
   namespace avsc {
     class Type {
-      static forSchema(schema: unknown): Type
+      static forSchema(schema: unknown, options?: { readonly registry: object }): Type
       /** Throws when what `writer` describes can't be read as this type. */
       createResolver(writer: Type): unknown
       toBuffer(value: unknown): Buffer

@@ -35,6 +35,7 @@ declare module 'ajv' {
     }): this
     /** Throws when it is none. */
     validateSchema(schema: object, throwOrLogError: true): boolean
+    addSchema(schema: object, address: string): unknown
     compile(schema: object): ValidateFunction
   }
 }

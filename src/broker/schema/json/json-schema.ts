@@ -3,7 +3,7 @@
 import type { ValidateFunction } from 'ajv'
 import { messageOf } from '#base/error'
 import { loadOptional } from '#base/optional-package'
-import { type CompiledSchema, type Misfit, misfit, type SchemaLanguage } from '../schema-language.ts'
+import { type CompiledSchema, type Misfit, misfit, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
 import { isExact } from '../utf8.ts'
 import { Effort, TOO_MUCH } from './effort.ts'
 import { type JsonObject, obstacleBetween } from './narrowing.ts'
@@ -13,12 +13,14 @@ type Dialects = Readonly<Record<'2020-12' | '2019-09' | 'draft-07', Dialect>>
 
 class JsonSchema implements CompiledSchema {
   readonly #schema: JsonObject
+  readonly #used: ReadonlyMap<string, JsonObject>
   readonly #effort = new Effort()
   readonly #validate: ValidateFunction
 
-  constructor(schema: JsonObject, dialect: Dialect) {
+  constructor(schema: JsonObject, used: ReadonlyMap<string, JsonObject>, dialect: Dialect) {
+    this.#used = used
     this.#schema = schema
-    this.#validate = dialect.compile(schema, this.#effort)
+    this.#validate = dialect.compile(schema, used, this.#effort)
   }
 
   check(bytes: Buffer, start: number, end: number): Misfit | undefined {
@@ -40,6 +42,11 @@ class JsonSchema implements CompiledSchema {
   }
 
   obstacleFor(later: CompiledSchema): string | undefined {
+    for (const [address, now] of (later as JsonSchema).#used) {
+      const before = this.#used.get(address)
+      const obstacle = before && obstacleBetween(before, now)
+      if (obstacle !== undefined) return `${address}: ${obstacle}`
+    }
     return obstacleBetween(this.#schema, (later as JsonSchema).#schema)
   }
 
@@ -51,15 +58,20 @@ class JsonSchema implements CompiledSchema {
   }
 }
 
-function compile(text: string, dialects: Dialects): CompiledSchema {
+function parse(text: string): { readonly written: unknown; readonly schema: JsonObject } {
   const parsed: unknown = JSON.parse(text)
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw new Error('expected an object')
   const { $schema: written = '2020-12', ...schema } = parsed as JsonObject
+  return { written, schema }
+}
+
+function compile(text: string, used: readonly UsedSchema[], dialects: Dialects): CompiledSchema {
+  const { written, schema } = parse(text)
   // Version 6 is a part of version 7.
   const version = String(written).replace('draft-06', 'draft-07')
   const known = (Object.keys(dialects) as (keyof Dialects)[]).find((name) => version.includes(name))
   if (known === undefined) throw new Error(`$schema: expected draft 6, draft 7, 2019-09 or 2020-12, not ${version}`)
-  return new JsonSchema(schema, dialects[known])
+  return new JsonSchema(schema, new Map(used.map((other) => [other.name, parse(other.text).schema])), dialects[known])
 }
 
 export const JSON_SCHEMA: SchemaLanguage = {
@@ -68,6 +80,6 @@ export const JSON_SCHEMA: SchemaLanguage = {
       Promise.all([import('ajv'), import('ajv/dist/2019.js'), import('ajv/dist/2020.js')]),
     )
     const dialects = { '2020-12': new Dialect(Ajv2020), '2019-09': new Dialect(Ajv2019), 'draft-07': new Dialect(Ajv) }
-    return (text) => compile(text, dialects)
+    return (text, used = []) => compile(text, used, dialects)
   },
 }

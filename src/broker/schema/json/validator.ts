@@ -4,6 +4,7 @@ import type { Ajv, Options, ValidateFunction } from 'ajv'
 import { parseIpAddress } from '#base/ip-network'
 import { LinearRegex } from '#base/linear-regex'
 import { parseRfc3339 } from '#base/rfc3339'
+import { inNameOrder } from '../member-order.ts'
 import type { Effort } from './effort.ts'
 
 /** Stands beside each `$ref`: whoever follows one pays for it. Without references a schema has an end. */
@@ -40,16 +41,16 @@ export class Dialect {
     this.#Engine = Engine
   }
 
-  /** Throws an Error when it is no schema. */
-  compile(schema: object, effort: Effort): ValidateFunction {
+  /** Throws an Error when it is no schema. `used`: other schemas, by the address that a `$ref` has for them. */
+  compile(schema: object, used: ReadonlyMap<string, object>, effort: Effort): ValidateFunction {
     const options = { strict: false, logger: false, formats: FORMATS, code: { regExp: linearExpressions(effort) } } as const
     this.#grammar ??= new this.#Engine(options)
     if (this.#grammar.validateSchema(schema, true) !== true) throw new Error('it is no schema')
-    return compileWith(new this.#Engine({ ...options, meta: false, validateSchema: false }), schema, effort)
+    return compileWith(new this.#Engine({ ...options, meta: false, validateSchema: false }), schema, used, effort)
   }
 }
 
-function compileWith(ajv: Ajv, schema: object, effort: Effort): ValidateFunction {
+function compileWith(ajv: Ajv, schema: object, used: ReadonlyMap<string, object>, effort: Effort): ValidateFunction {
   ajv.addKeyword({ keyword: FOLLOWED, before: '$ref', errors: false, validate: () => follow(effort) })
   ajv.removeKeyword('uniqueItems')
   ajv.addKeyword({
@@ -58,6 +59,7 @@ function compileWith(ajv: Ajv, schema: object, effort: Effort): ValidateFunction
     schemaType: 'boolean',
     validate: (isWanted, items) => isWanted !== true || areUnique(items as readonly unknown[], effort),
   })
+  for (const [address, other] of used) ajv.addSchema(mark(other) as object, address)
   return ajv.compile(mark(schema) as object)
 }
 
@@ -102,16 +104,10 @@ function mark(schema: unknown): unknown {
 function areUnique(items: readonly unknown[], effort: Effort): boolean {
   const seen = new Set<string>()
   for (const item of items) {
-    const text = JSON.stringify(item, inOrder)
+    const text = JSON.stringify(item, inNameOrder)
     effort.spend(text.length)
     if (seen.has(text)) return false
     seen.add(text)
   }
   return true
 }
-
-/** Equal objects may have their members in another order. */
-const inOrder = (_name: string, value: unknown): unknown =>
-  typeof value !== 'object' || value === null || Array.isArray(value)
-    ? value
-    : Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))

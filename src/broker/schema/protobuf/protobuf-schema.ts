@@ -1,29 +1,55 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads in Protobuf: the first message of a .proto file. The others are its parts.
-import type { NamespaceBase, Type } from 'protobufjs'
-import { type CompiledSchema, type Misfit, misfit, type SchemaLanguage } from '../schema-language.ts'
+import type { ReflectionObject, Type } from 'protobufjs'
+import { PayloadReader } from '../payload-reader.ts'
+import { type CompiledSchema, DEPTH_MAX, type Misfit, misfit, type SchemaLanguage } from '../schema-language.ts'
 import { MessageReader } from './message-reader.ts'
 import { type MessageShape, shapeOf } from './message-shape.ts'
+import { loadLibrary, readProto } from './proto-files.ts'
+
+/** A message, and those that are declared inside of it. */
+interface Declared {
+  readonly shape: MessageShape
+  readonly inner: readonly Declared[]
+}
 
 class ProtobufSchema implements CompiledSchema {
-  readonly #shape: MessageShape
+  readonly #messages: readonly Declared[]
+  readonly framed = { check: (bytes: Buffer, start: number, end: number): Misfit | undefined => this.#checkChosen(bytes, start, end) }
 
-  constructor(type: Type) {
-    this.#shape = shapeOf(type)
+  constructor(messages: readonly Declared[]) {
+    this.#messages = messages
   }
 
   check(bytes: Buffer, start: number, end: number): Misfit | undefined {
-    const reader = new MessageReader(bytes, start)
-    if (!reader.message(this.#shape, end)) {
-      return reader.misfit
-    }
-    // A message has every field that it does not know, so that nearly any message could be taken for another one.
-    return start === end || reader.isRecognized ? undefined : misfit('mismatch', `${this.#shape.name} has none of its fields`)
+    return checkMessage(this.#messages[0], bytes, start, end)
   }
 
   obstacleFor(later: CompiledSchema): string | undefined {
-    return obstacleBetween(this.#shape, (later as ProtobufSchema).#shape, new Set())
+    const [[before], [now]] = [this.#messages, (later as ProtobufSchema).#messages]
+    if (before === undefined) return undefined
+    return now === undefined ? 'it has no message' : obstacleBetween(before.shape, now.shape, new Set())
   }
+
+  /** payload := count, index*, message. The numbers are zigzag varints, and lead to a message of the file; none stand for the first. */
+  #checkChosen(bytes: Buffer, start: number, end: number): Misfit | undefined {
+    const reader = new PayloadReader(bytes, start)
+    const count = reader.varint(end) / 2
+    // One JavaScript client writes no numbers at all.
+    if (!(count <= DEPTH_MAX)) return this.check(bytes, start, end)
+    let chosen = this.#messages[0]
+    for (let level = 0; level < count; level++) chosen = (level === 0 ? this.#messages : chosen?.inner)?.[reader.varint(end) / 2]
+    const found = checkMessage(chosen, bytes, reader.at, end)
+    return found === undefined || count === 0 ? found : this.check(bytes, start, end)
+  }
+}
+
+function checkMessage(declared: Declared | undefined, bytes: Buffer, start: number, end: number): Misfit | undefined {
+  if (declared === undefined) return misfit('mismatch', 'the schema has no such message')
+  const reader = new MessageReader(bytes, start)
+  if (!reader.message(declared.shape, end)) return reader.misfit
+  // A message has every field that it does not know, so that nearly any message could be taken for another one.
+  return start === end || reader.isRecognized ? undefined : misfit('mismatch', `${declared.shape.name} has none of its fields`)
 }
 
 /** Numbers keep their types, and nothing is demanded that was not there. `seen`: messages may contain themselves. */
@@ -48,20 +74,18 @@ const article = (type: string): string => `${/^[aeiou]/.test(type) ? 'an' : 'a'}
 
 export const PROTOBUF: SchemaLanguage = {
   load: async () => {
-    const { default: protobuf } = await import('protobufjs')
-    return (text) => {
-      const root = new protobuf.Root()
-      const { package: path, imports } = protobuf.parse(text, root, { keepCase: true })
-      for (const file of imports ?? []) {
-        const known = protobuf.common.get(file)
-        if (known?.nested === undefined) throw new Error(`'${file}' can't be imported: put its messages into this schema`)
-        root.addJSON(known.nested)
-      }
-      root.resolveAll()
-      const place = path === undefined ? root : (root.lookup(path) as NamespaceBase)
-      const first = place.nestedArray.find((entry): entry is Type => entry instanceof protobuf.Type)
-      if (first === undefined) throw new Error('it has no message')
-      return new ProtobufSchema(first)
+    const library = await loadLibrary()
+    const { protobuf } = library
+    const messagesOf = (declared: readonly ReflectionObject[], shapes: Map<Type, MessageShape>): readonly Declared[] =>
+      declared
+        .filter((entry): entry is Type => entry instanceof protobuf.Type)
+        .map((type) => ({ shape: shapeOf(type, shapes), inner: messagesOf(type.nestedArray, shapes) }))
+    return (text, used = []) => {
+      const declared = readProto(library, text, used)
+      const messages = messagesOf(declared, new Map())
+      // A file of enums is of use to those that import it.
+      if (messages.length === 0 && !declared.some((entry) => entry instanceof protobuf.Enum)) throw new Error('it has no message')
+      return new ProtobufSchema(messages)
     }
   },
 }

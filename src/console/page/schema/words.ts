@@ -33,6 +33,9 @@ export const COMPATIBILITIES = [
   ['backward', 'must accept what the one before accepts'],
   ['forward', 'must be readable by those who know the one before'],
   ['full', 'must accept what the one before accepts, and be readable by those who know it'],
+  ['backward-transitive', 'must accept what any earlier one accepts'],
+  ['forward-transitive', 'must be readable by those who know any earlier one'],
+  ['full-transitive', 'must accept what any earlier one accepts, and be readable by those who know it'],
   ['none', 'may say anything'],
 ] as const
 

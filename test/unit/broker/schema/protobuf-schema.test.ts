@@ -106,7 +106,7 @@ test('numbers keep their types', () => {
 
 test('what is no schema is refused', () => {
   assert.throws(() => compile('hello'), /illegal token/)
-  assert.throws(() => compile('syntax = "proto3"; enum E { A = 0; }'), /it has no message/)
+  assert.throws(() => compile('syntax = "proto3"; package plant;'), /it has no message/)
   assert.throws(() => compile('syntax = "proto3"; message M { N n = 1; }'), /no such Type/)
   assert.throws(() => compile('syntax = "proto3"; import "other.proto"; message M { int32 a = 1; }'), /'other.proto' can't be imported/)
 })

@@ -21,6 +21,7 @@ class Stored {
       add: async (name, entry) => !entries.has(name) && entries.set(name, entry) !== undefined,
       put: async (name, entry) => void entries.set(name, entry),
       remove: async (name) => entries.delete(name),
+      refresh: async () => undefined,
       follow: async (follower) => {
         await null
         known = entries

@@ -32,6 +32,7 @@ test('nodes that start together with the same password make one operator: a logi
         return true
       },
       remove: async () => false,
+      refresh: async () => undefined,
       follow: async () => undefined,
     },
     prepare: async (role, password) => {

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the routes of the registry share: Confluent's error codes and names, and how a request finds a version.
+import { type RegistryAnswer, type RegistryRefusal, type RegistryRequest, refusal } from '#contract/http/registry-route'
+import type { SchemaRegistry } from '../schema/schema-registry.ts'
+import type { SchemaVersion } from '../schema/schema-versions.ts'
+
+export const CODES = Object.freeze({
+  subjectNotFound: 40401,
+  versionNotFound: 40402,
+  schemaNotFound: 40403,
+  subjectDeleted: 40404,
+  subjectNotDeleted: 40405,
+  versionDeleted: 40406,
+  versionNotDeleted: 40407,
+  compatibilityNotSet: 40408,
+  modeNotSet: 40409,
+  incompatible: 409,
+  invalidSchema: 42201,
+  invalidVersion: 42202,
+  invalidCompatibility: 42203,
+  invalidMode: 42204,
+  notPermitted: 42205,
+  referenceExists: 42206,
+  invalidSubject: 42208,
+  tooLarge: 42209,
+})
+
+export const NUMBER_MAX = 2 ** 31 - 1
+
+export const json = (value: unknown): RegistryAnswer => ({ kind: 'json', value })
+
+/** 'full-transitive' is 'FULL_TRANSITIVE' there. */
+export const confluentName = (name: string): string => name.toUpperCase().replaceAll('-', '_')
+
+export const isSet = ({ query }: RegistryRequest, flag: string): boolean => query[flag]?.toLowerCase() === 'true'
+
+export const subjectOf = ({ params }: RegistryRequest): string => params['subject'] ?? ''
+
+export const subjectNotFound = (subject: string): RegistryRefusal => refusal(CODES.subjectNotFound, `Subject '${subject}' not found.`)
+
+/** The part of a list that `offset` and `limit` ask for. */
+export function pageOf(items: readonly unknown[], { query }: RegistryRequest): RegistryAnswer {
+  const [offset, limit] = [Math.max(0, Number(query['offset']) || 0), Number(query['limit'] ?? -1)]
+  return json(items.slice(offset, limit >= 0 ? offset + limit : undefined))
+}
+
+/** Avro is what clients take a schema for that names no type. */
+export const sourceOf = ({ type, schema, references }: SchemaVersion): object => ({
+  ...(type !== 'avro' && { schemaType: confluentName(type) }),
+  ...(references.length > 0 && { references }),
+  schema,
+})
+
+export const shownOf = (one: SchemaVersion): object => ({ subject: one.subject, version: one.version, id: one.id, ...sourceOf(one) })
+
+/** Those of `versions` that the request wants to see. */
+export function visibleOf(versions: readonly SchemaVersion[] | undefined, request: RegistryRequest): readonly SchemaVersion[] {
+  if (isSet(request, 'deletedOnly')) return versions?.filter(({ isDeleted }) => isDeleted) ?? []
+  return versions?.filter(({ isDeleted }) => !isDeleted || isSet(request, 'deleted')) ?? []
+}
+
+export const versionsOf = (registry: SchemaRegistry, request: RegistryRequest): readonly SchemaVersion[] =>
+  visibleOf(registry.versions.bySubject.get(subjectOf(request)), request)
+
+export const isLatest = ({ params }: RegistryRequest): boolean => params['version'] === 'latest' || params['version'] === '-1'
+
+/** The one that the path names among `versions`, which has the newest first. */
+export function versionIn(versions: readonly SchemaVersion[], request: RegistryRequest): SchemaVersion | RegistryRefusal {
+  const text = request.params['version'] ?? ''
+  if (!isLatest(request) && !(/^[1-9]\d*$/.test(text) && Number(text) <= NUMBER_MAX))
+    return refusal(CODES.invalidVersion, `'${text}' is no version: expected 1 to ${NUMBER_MAX}, or "latest"`)
+  if (versions.length === 0) return subjectNotFound(subjectOf(request))
+  const found = versions.find(({ version }) => isLatest(request) || version === Number(text))
+  return found ?? refusal(CODES.versionNotFound, `Version ${text} not found.`)
+}

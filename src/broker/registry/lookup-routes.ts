@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes of the registry that list and show subjects, versions and schemas.
+import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { SCHEMA_TYPES } from '../schema/schema-languages.ts'
+import type { SchemaRegistry } from '../schema/schema-registry.ts'
+import type { SchemaVersion } from '../schema/schema-versions.ts'
+import {
+  CODES,
+  confluentName,
+  isSet,
+  json,
+  pageOf,
+  shownOf,
+  sourceOf,
+  subjectNotFound,
+  subjectOf,
+  versionIn,
+  versionsOf,
+  visibleOf,
+} from './answers.ts'
+
+const get = (path: string, answer: (request: RegistryRequest) => RegistryAnswer): RegistryRoute => ({
+  method: 'get',
+  path,
+  action: 'read',
+  answer: async (request) => answer(request),
+})
+
+const textOf = ({ schema }: SchemaVersion): RegistryAnswer => ({ kind: 'text', text: schema })
+
+export const lookupRoutes = (registry: SchemaRegistry): readonly RegistryRoute[] => [
+  get('/', () => json({})),
+  get('/contexts', () => json(['.'])),
+  get('/schemas/types', () => json(SCHEMA_TYPES.map(confluentName))),
+  ...subjectRoutes(registry),
+  ...idRoutes(registry),
+]
+
+function subjectRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
+  const ofVersion = (path: string, answer: (version: SchemaVersion, request: RegistryRequest) => RegistryAnswer): RegistryRoute =>
+    get(`/subjects/:subject/versions/:version${path}`, (request) => {
+      const found = versionIn(versionsOf(registry, request), request)
+      return 'kind' in found ? found : answer(found, request)
+    })
+  /** By name, each with its newest version first. */
+  const listed = (request: RegistryRequest): readonly (readonly [string, readonly SchemaVersion[]])[] => {
+    // ':*:' stands for all contexts.
+    const prefix = request.query['subjectPrefix']?.replace(/^:\*:/, '') ?? ''
+    return [...registry.versions.bySubject]
+      .map(([name, versions]) => [name, visibleOf(versions, request)] as const)
+      .filter(([name, versions]) => name.startsWith(prefix) && versions.length > 0)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+  }
+  return [
+    get('/subjects', (request) => {
+      const names = listed(request).map(([name]) => name)
+      return pageOf(isSet(request, 'deletedOnly') ? names.filter((name) => !registry.subjects.has(name)) : names, request)
+    }),
+    get('/schemas', (request) => {
+      const versions = listed(request).flatMap(([, all]) => (isSet(request, 'latestOnly') ? all.slice(0, 1) : [...all].reverse()))
+      return pageOf(versions.map(shownOf), request)
+    }),
+    get('/subjects/:subject/versions', (request) => {
+      const numbers = versionsOf(registry, request).map(({ version }) => version)
+      return numbers.length === 0 ? subjectNotFound(subjectOf(request)) : pageOf(numbers.reverse(), request)
+    }),
+    ofVersion('', (version) => json(shownOf(version))),
+    ofVersion('/schema', textOf),
+    ofVersion('/referencedby', (version, request) => {
+      const ids = visibleOf(registry.versions.referrersOf(version), request).map(({ id }) => id)
+      return pageOf([...new Set(ids)], request)
+    }),
+  ]
+}
+
+function idRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
+  const ofId = (
+    path: string,
+    answer: (first: SchemaVersion, visible: readonly SchemaVersion[], request: RegistryRequest) => RegistryAnswer,
+  ) =>
+    get(`/schemas/ids/:id${path}`, (request) => {
+      const { id = '' } = request.params
+      const versions = registry.versions.byId.get(Number(id))
+      const first = versions?.[0]
+      return first === undefined
+        ? refusal(CODES.schemaNotFound, `Schema ${id} not found`)
+        : answer(first, visibleOf(versions, request), request)
+    })
+  return [
+    ofId('', (first) => json(sourceOf(first))),
+    ofId('/schema', textOf),
+    ofId('/subjects', (_, visible, request) => pageOf([...new Set(visible.map(({ subject }) => subject))].sort(), request)),
+    ofId('/versions', (_, visible, request) =>
+      pageOf(
+        visible.map(({ subject, version }) => ({ subject, version })),
+        request,
+      ),
+    ),
+  ]
+}

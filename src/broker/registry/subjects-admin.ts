@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes of the registry that are handed a schema, and those that delete versions.
+import { z } from 'zod'
+import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
+import type { SchemaGuards } from '../schema/schema-guards.ts'
+import { demandReadable, identityOf, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
+import { SCHEMA_TYPES } from '../schema/schema-languages.ts'
+import type { SchemaRegistry } from '../schema/schema-registry.ts'
+import type { GivenNumbers, SchemaVersion } from '../schema/schema-versions.ts'
+import { CODES, isLatest, isSet, json, NUMBER_MAX, shownOf, subjectNotFound, subjectOf, versionIn, versionsOf } from './answers.ts'
+
+const INTEGER = z.number().int().max(NUMBER_MAX)
+/** Clients write "none" as null, 0 or -1. */
+const GIVEN = INTEGER.nullish().transform((value) => ((value ?? 0) > 0 ? (value as number) : undefined))
+const NAME = z.string().regex(SUBJECT_NAME)
+
+const BODY = z.object({
+  schema: z.string().min(1),
+  schemaType: z
+    .string()
+    .nullish()
+    .transform((name) => (name || 'avro').toLowerCase())
+    .pipe(z.enum(SCHEMA_TYPES)),
+  references: z
+    .array(z.object({ name: NAME, subject: NAME, version: INTEGER }))
+    .max(REFERENCES_MAX)
+    .nullish(),
+  id: GIVEN,
+  version: GIVEN,
+  // Rules may say that a field is to be encrypted: dropping them in silence would do harm.
+  ruleSet: z.record(z.string(), z.array(z.never('rules of data contracts are not supported')).nullish()).nullish(),
+})
+
+type SchemaAnswer = (source: SchemaSource, request: RegistryRequest, given: GivenNumbers) => Promise<RegistryAnswer>
+
+export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
+  const post = (path: string, action: RegistryRoute['action'], answer: SchemaAnswer): RegistryRoute => ({
+    method: 'post',
+    path,
+    action,
+    answer: async (request) => {
+      const { data, error } = BODY.safeParse(request.body)
+      if (data === undefined)
+        return refusal(CODES.invalidSchema, `Invalid schema: ${error.issues[0]?.path.join('.')}: ${error.issues[0]?.message}`)
+      demandReadable(data.schema)
+      const references = (data.references ?? []).map((to) => ({
+        ...to,
+        version: to.version === -1 ? (registry.subjects.get(to.subject)?.versions[0]?.version ?? -1) : to.version,
+      }))
+      return await answer({ type: data.schemaType, schema: data.schema, references }, request, { id: data.id, version: data.version })
+    },
+  })
+  const verdict = async (source: SchemaSource, request: RegistryRequest, before?: SchemaVersion): Promise<RegistryAnswer> => {
+    const obstacle = await registry.obstacleFor(subjectOf(request), source, before)
+    const messages = obstacle === undefined ? [] : [obstacle]
+    return json({ is_compatible: obstacle === undefined, ...(isSet(request, 'verbose') && { messages }) })
+  }
+  return [
+    post('/subjects/:subject/versions', 'register', async (source, request, given) =>
+      json(shownOf(await registry.add(subjectOf(request), source, { ...given, reuse: 'any' }))),
+    ),
+    post('/subjects/:subject', 'read', async (source, request) => {
+      const versions = versionsOf(registry, request)
+      if (versions.length === 0) return subjectNotFound(subjectOf(request))
+      const identity = identityOf(source)
+      const found = versions.find((one) => one.identity === identity)
+      return found === undefined ? refusal(CODES.schemaNotFound, 'Schema not found') : json(shownOf(found))
+    }),
+    post('/compatibility/subjects/:subject/versions', 'register', (source, request) => verdict(source, request)),
+    post('/compatibility/subjects/:subject/versions/:version', 'register', async (source, request) => {
+      const found = versionIn(versionsOf(registry, request), request)
+      if (!('kind' in found)) return await verdict(source, request, found)
+      // Any schema may be the first of a subject.
+      return isLatest(request) ? await verdict(source, request) : found
+    }),
+  ]
+}
+
+export function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly RegistryRoute[] {
+  const allOf = (request: RegistryRequest): readonly SchemaVersion[] => registry.versions.bySubject.get(subjectOf(request)) ?? []
+  const remove = async (request: RegistryRequest, versions: readonly SchemaVersion[], answer: unknown): Promise<RegistryAnswer> => {
+    const name = subjectOf(request)
+    if (registry.subjects.get(name)?.versions.every((one) => versions.includes(one))) guards.demandUnused(name)
+    await registry.remove(name, versions, isSet(request, 'permanent') ? 'erase' : 'delete')
+    return json(answer)
+  }
+  const deleteSubject = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+    const [name, all] = [subjectOf(request), allOf(request)]
+    const living = registry.subjects.get(name)?.versions
+    if (all.length === 0) return subjectNotFound(name)
+    if (isSet(request, 'permanent') && living !== undefined)
+      return refusal(CODES.subjectNotDeleted, `Subject '${name}' has to be deleted before it is deleted permanently`)
+    if (!isSet(request, 'permanent') && living === undefined)
+      return refusal(CODES.subjectDeleted, `Subject '${name}' is deleted; permanent=true erases it`)
+    const versions = living ?? all
+    return await remove(request, versions, versions.map(({ version }) => version).reverse())
+  }
+  const deleteVersion = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+    const isPermanent = isSet(request, 'permanent')
+    const found = versionIn(isLatest(request) && !isPermanent ? versionsOf(registry, request) : allOf(request), request)
+    if ('kind' in found) return found
+    const which = `Subject '${found.subject}' version ${found.version}`
+    if (isPermanent && !found.isDeleted)
+      return refusal(CODES.versionNotDeleted, `${which} has to be deleted before it is deleted permanently`)
+    if (!isPermanent && found.isDeleted) return refusal(CODES.versionDeleted, `${which} is deleted; permanent=true erases it`)
+    return await remove(request, [found], found.version)
+  }
+  return [
+    { method: 'delete', path: '/subjects/:subject', action: 'administer', answer: deleteSubject },
+    { method: 'delete', path: '/subjects/:subject/versions/:version', action: 'administer', answer: deleteVersion },
+  ]
+}

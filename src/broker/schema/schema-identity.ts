@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a schema is made of, and when two are the same: clients write one schema with other blanks, and with the members of its objects in another order.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { inNameOrder } from './member-order.ts'
+import { DEPTH_MAX } from './schema-language.ts'
+import type { SchemaType } from './schema-languages.ts'
+
+/** A version of another schema that a schema uses. */
+export interface SchemaReference {
+  /** What the schema calls it: a type of Avro, the address in a `$ref`, the file of an `import`. */
+  readonly name: string
+  readonly subject: string
+  readonly version: number
+}
+
+/** A schema as it is handed in. */
+export interface SchemaSource {
+  readonly type: SchemaType
+  readonly schema: string
+  readonly references: readonly SchemaReference[]
+}
+
+/** Kafka clients name subjects after topics, types and files. Settings of topics can name only those that fit SCHEMA_NAME. */
+export const SUBJECT_NAME = /^\P{Cc}{1,512}$/u
+export const SUBJECT_NAME_RULE = 'expected 1 to 512 characters, and no control characters'
+
+/** The text of a schema. */
+export const SCHEMA_BYTES_MAX = 64 * 1024
+
+/** Texts in quotes, comments to the end of their line, words, and single signs. */
+const PROTOBUF_TOKEN = /"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?|\/\/.*|\w+|\S/g
+
+/** Throws tooLarge or configInvalid for a text that must not be parsed. */
+export function demandReadable(schema: string): void {
+  if (Buffer.byteLength(schema) > SCHEMA_BYTES_MAX)
+    throw new PlatformError(ERROR_CODES.tooLarge, `a schema has at most ${SCHEMA_BYTES_MAX} bytes`)
+  if (depthOf(schema) > DEPTH_MAX) throw new PlatformError(ERROR_CODES.configInvalid, `it is nested deeper than ${DEPTH_MAX} levels`)
+}
+
+/** A text that is equal for equal schemas, and for no others. */
+export function identityOf({ type, schema, references }: SchemaSource): string {
+  const used = references.map(({ name, subject, version }) => JSON.stringify([name, subject, version])).sort()
+  return `${type} ${used.join()} ${type === 'protobuf' ? schema.match(PROTOBUF_TOKEN)?.join(' ') : plainJson(schema, type)}`
+}
+
+function plainJson(text: string, type: SchemaType): string {
+  try {
+    const value: unknown = JSON.parse(text)
+    // In Avro, "string" is short for {"type": "string"}.
+    return JSON.stringify(type === 'avro' && typeof value === 'string' ? { type: value } : value, inNameOrder)
+  } catch {
+    return text
+  }
+}
+
+/** Brackets in brackets: enough to keep those who read the schema from running out of stack. */
+function depthOf(text: string): number {
+  let depth = 0
+  let deepest = 0
+  for (const character of text) {
+    if (character === '{' || character === '[') deepest = Math.max(deepest, ++depth)
+    else if (character === '}' || character === ']') depth--
+  }
+  return deepest
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// A choice that the cluster keeps for each subject, and once for all subjects without one of their own: the compatibility, and the mode.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+
+export const COMPATIBILITIES = [
+  'backward',
+  'forward',
+  'full',
+  'none',
+  'backward-transitive',
+  'forward-transitive',
+  'full-transitive',
+] as const
+/** 'backward': a new version reads what was written by the one before. 'forward': the reverse. '-transitive': the same with every earlier version. */
+export type Compatibility = (typeof COMPATIBILITIES)[number]
+
+export const MODES = ['readwrite', 'readonly', 'readonly-override', 'import'] as const
+/** 'readonly-override', of all subjects: also of those with another mode. 'import': new versions bring their numbers, and are not compared. */
+export type Mode = (typeof MODES)[number]
+
+/** In place of a subject. */
+export const ALL_SUBJECTS = ''
+/** A subject can have a setting before it has a version. */
+const ENTRIES_MAX = 50_000
+
+/** Stored in the table 'schema-NAME', as {NAME: value}. */
+export class SchemaSetting<Value extends string> {
+  readonly #name: string
+  readonly #table: ClusterTable<Readonly<Record<string, Value>>>
+  readonly #default: Value
+
+  /** The first of `values` is the default. */
+  constructor(tables: ClusterTables, name: string, values: readonly [Value, ...Value[]]) {
+    this.#name = name
+    this.#default = values[0]
+    this.#table = tables.table(`schema-${name}`, (stored) => {
+      const value = values.find((one) => one === (stored as Readonly<Record<string, unknown>>)[name])
+      return value && { [name]: value }
+    })
+  }
+
+  follow(changed: () => void): Promise<void> {
+    return this.#table.follow(changed)
+  }
+
+  /** What is set for the subject itself. */
+  own(subject: string): Value | undefined {
+    return this.#table.entries.get(subject)?.[this.#name]
+  }
+
+  /** What holds for the subject. */
+  of(subject: string): Value {
+    return this.own(subject) ?? this.own(ALL_SUBJECTS) ?? this.#default
+  }
+
+  /** Rejects with quotaExceeded. */
+  async set(subject: string, value: Value): Promise<void> {
+    if (this.own(subject) === undefined && this.#table.entries.size >= ENTRIES_MAX)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `at most ${ENTRIES_MAX} subjects have a ${this.#name} of their own`)
+    await this.#table.put(subject, { [this.#name]: value })
+  }
+
+  async remove(subject: string): Promise<void> {
+    await this.#table.remove(subject)
+  }
+}

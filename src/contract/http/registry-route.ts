@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes of the schema registry that Kafka clients know, below /registry. The server knows the callers, the broker the schemas.
+import type { Method } from './route.ts'
+
+/** What a route does: looks; hands in a schema, which is compiled; deletes, or changes what holds for all. */
+export type RegistryAction = 'read' | 'register' | 'administer'
+
+export interface RegistryRequest {
+  readonly params: Readonly<Record<string, string | undefined>>
+  readonly query: Readonly<Record<string, string | undefined>>
+  /** Parsed JSON; undefined when there is no body. */
+  readonly body: unknown
+}
+
+/** `errorCode` is Confluent's: an HTTP status, or one with two more digits. */
+export interface RegistryRefusal {
+  readonly kind: 'refused'
+  readonly errorCode: number
+  readonly message: string
+}
+
+export type RegistryAnswer =
+  | { readonly kind: 'json'; readonly value: unknown }
+  | { readonly kind: 'text'; readonly text: string }
+  | RegistryRefusal
+
+export interface RegistryRoute {
+  readonly method: Method
+  /** '/subjects/:subject' */
+  readonly path: string
+  readonly action: RegistryAction
+  /** Rejects with a PlatformError when the cluster can't answer now. */
+  answer(request: RegistryRequest): Promise<RegistryAnswer>
+}
+
+export const refusal = (errorCode: number, message: string): RegistryRefusal => ({ kind: 'refused', errorCode, message })
