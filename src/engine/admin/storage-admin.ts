@@ -11,6 +11,7 @@ interface LogReport {
   readonly type: 'segment' | 'rocksdb' | 'memory'
   readonly model: 'shared' | 'independent'
   readonly topic: string | undefined
+  readonly partition: number | undefined
   readonly start: number
   readonly end: number
   readonly bytes: number
@@ -34,6 +35,7 @@ const LOG = z
     storage: z.enum(['segment', 'rocksdb', 'memory']),
     model: z.enum(['shared', 'independent']),
     topic: z.string().optional().describe('The topic that the log belongs to.'),
+    partition: z.number().int().optional().describe('Of a topic that has partitions: which of them the log is.'),
     firstOffset: z.number().int(),
     endOffset: z.number().int(),
     bytes: z.number().int(),
@@ -103,6 +105,7 @@ const shownOf = (node: number, report: LogReport): z.input<typeof LOG> => ({
   storage: report.type,
   model: report.model,
   topic: report.topic,
+  partition: report.partition,
   firstOffset: report.start,
   endOffset: report.end,
   bytes: report.bytes,

@@ -13,6 +13,7 @@ const TOPIC = z
     storage: z.enum(['segment', 'rocksdb', 'memory']),
     model: z.enum(['shared', 'independent']),
     log: z.number().int(),
+    partition: z.number().int().optional().describe('Of a topic that has partitions: which of them the log is.'),
     lastOffset: z.number().int().describe('No message of the topic lies after it.'),
   })
   .meta({ id: 'Topic' })
@@ -64,7 +65,14 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
       },
     ),
     route(
-      { ...common, method: 'delete', path: '/topics/{topic}', summary: 'Delete all stored messages of a topic', role: 'operator' },
+      {
+        ...common,
+        method: 'delete',
+        path: '/topics/{topic}',
+        summary: 'Delete all stored messages of a topic, but for those in partitions',
+        role: 'operator',
+        failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+      },
       async ({ params: { topic } }) => {
         if (!(await topics.deleteTopic(topic))) throw noMessages(topic)
       },
@@ -80,5 +88,6 @@ const shownOf = ({ topic, log, lastOffset }: StoredTopic): z.input<typeof TOPIC>
   storage: log.storage,
   model: log.model,
   log: log.id,
+  partition: log.partition?.index,
   lastOffset,
 })

@@ -26,7 +26,7 @@ export function topicsAnywhere(nodes: EveryNode, local: TopicDirectory, keepers:
         const answer = await question(node)
         if (answer !== undefined) return answer
       } catch (error) {
-        if (!isPlatformError(error) || error.code === ERROR_CODES.invalid) throw error
+        if (!isPlatformError(error) || error.code === ERROR_CODES.invalid || error.code === ERROR_CODES.conflict) throw error
       }
     }
     throw new PlatformError(ERROR_CODES.notReady, 'no node that keeps messages answers')

@@ -5,14 +5,18 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { EngineClient, KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { PartitionClient } from '#contract/client/partition-client'
 import type { RpcClient, UnaryHandler } from '#contract/client/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { WholeReplica } from '../log/filling.ts'
+import type { Range } from '../log/search/last-match.ts'
 import { LOG_SERVICE } from './append-stream.ts'
 import {
   decodeAllRequest,
   decodeBatches,
   decodeKeyRequest,
+  decodeMatchRequest,
+  decodePackedRequest,
   decodePage,
   decodePageRequest,
   decodePositionsRequest,
@@ -25,6 +29,12 @@ import {
 } from './read-wire.ts'
 
 export type LogReads = Pick<EngineClient, 'read' | 'readKey' | 'fetch' | 'positionAt'> & WholeReplica
+
+/** Searches that need all records of a log. */
+export interface LogSearches extends Pick<PartitionClient, 'packedAt'> {
+  /** Position after the last record of the range whose topic matches; undefined when there is none. */
+  lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined>
+}
 
 /** One node has so long to answer, and then another one is asked. */
 const ANSWER_MS = 5_000
@@ -47,7 +57,7 @@ export interface DistantReadsOptions {
   readonly keepers: () => readonly NodeId[]
 }
 
-export class DistantReads implements LogReads {
+export class DistantReads implements LogReads, LogSearches {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #clock: Clock
   readonly #options: DistantReadsOptions
@@ -82,6 +92,14 @@ export class DistantReads implements LogReads {
 
   async positionAt(log: LogId, timeMs: number): Promise<Position> {
     return decodeBatches(await this.#ask(log, READ_CALL.time, encodeReadRequest({ log, timeMs }))).value as Position
+  }
+
+  async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
+    return decodeBatches(await this.#ask(log, READ_CALL.packed, encodeReadRequest({ log, timeMs }))).value as Position | undefined
+  }
+
+  async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
+    return decodeBatches(await this.#ask(log, READ_CALL.match, encodeReadRequest({ log, filter, range }))).value as Position | undefined
   }
 
   /** Rejects with notReady when no node has answered in time. */
@@ -134,6 +152,23 @@ export const serveReads = (reads: LogReads): readonly (readonly [string, UnaryHa
     async (request) => {
       const { log, timeMs } = decodeTimeRequest(request)
       return encodeBatches([], await reads.positionAt(log, timeMs))
+    },
+  ],
+]
+
+export const serveSearches = (searches: LogSearches): readonly (readonly [string, UnaryHandler])[] => [
+  [
+    READ_CALL.packed,
+    async (request) => {
+      const { log, timeMs } = decodePackedRequest(request)
+      return encodeBatches([], await searches.packedAt(log, timeMs))
+    },
+  ],
+  [
+    READ_CALL.match,
+    async (request) => {
+      const { log, filter, range } = decodeMatchRequest(request)
+      return encodeBatches([], await searches.lastMatch(log, filter, range))
     },
   ],
 ]

@@ -16,7 +16,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers } from '#raft'
 import { AppendLanes, NOBODY } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
-import { DistantReads, type LogReads } from './distant-reads.ts'
+import { DistantReads, type LogReads, type LogSearches } from './distant-reads.ts'
 import { createLogService, encodePlace, type LedLogs, RETAINED_CALL } from './log-service.ts'
 import { Passing } from './passing.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
@@ -71,7 +71,7 @@ export class EngineCluster {
   readonly #logs: LogsHere
   readonly #passing: Passing
   /** For what the replicas of this node do not keep. */
-  readonly reads: LogReads
+  readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
   /** Logs that were given their nodes here. */
   #placed = 0

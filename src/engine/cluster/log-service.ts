@@ -8,7 +8,7 @@ import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer, RpcService, Una
 import type { ReplicaHere } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
 import { type AppendAnswer, decodeRequest, encodeAnswers } from './append-wire.ts'
-import { type LogReads, serveReads } from './distant-reads.ts'
+import { type LogReads, type LogSearches, serveReads, serveSearches } from './distant-reads.ts'
 import { PASSING_STREAM } from './passing-source.ts'
 
 export const RETAINED_CALL = 'retainedUpTo'
@@ -20,12 +20,14 @@ export interface LedLogs {
   retainedUpTo(log: LogId, position: Position): Promise<void>
   /** Undefined on a node that keeps no records. */
   readonly reads: LogReads | undefined
+  readonly searches?: LogSearches
 }
 
 /** `pass` serves those who want what is only in memory here. */
 export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService => ({
   unary: new Map<string, UnaryHandler>([
     ...(logs.reads === undefined ? [] : serveReads(logs.reads)),
+    ...(logs.searches === undefined ? [] : serveSearches(logs.searches)),
     [
       RETAINED_CALL,
       async (request) => {

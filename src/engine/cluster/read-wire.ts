@@ -7,8 +7,17 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
+import type { Range } from '../log/search/last-match.ts'
 
-export const READ_CALL = { page: 'readPage', key: 'readKey', exactly: 'readExactly', time: 'readTime', all: 'readAll' } as const
+export const READ_CALL = {
+  page: 'readPage',
+  key: 'readKey',
+  exactly: 'readExactly',
+  time: 'readTime',
+  all: 'readAll',
+  packed: 'findPacked',
+  match: 'findLastMatch',
+} as const
 
 export const encodeReadRequest = (request: object): Buffer => Buffer.from(JSON.stringify(request))
 
@@ -29,6 +38,15 @@ export const decodePositionsRequest = (bytes: Buffer): { readonly log: LogId; re
 
 export const decodeTimeRequest = (bytes: Buffer): { readonly log: LogId; readonly timeMs: number } =>
   parse(bytes) as { readonly log: LogId; readonly timeMs: number }
+
+/** JSON has no Infinity: it arrives as null. */
+export function decodePackedRequest(bytes: Buffer): { readonly log: LogId; readonly timeMs: number } {
+  const { log, timeMs } = parse(bytes) as { readonly log: LogId; readonly timeMs: number | null }
+  return { log, timeMs: timeMs ?? Number.POSITIVE_INFINITY }
+}
+
+export const decodeMatchRequest = (bytes: Buffer): { readonly log: LogId; readonly filter: string; readonly range: Range } =>
+  parse(bytes) as { readonly log: LogId; readonly filter: string; readonly range: Range }
 
 export const encodePage = ({ batches, ...rest }: ReadResult): Buffer => encodeBatches(batches, rest)
 

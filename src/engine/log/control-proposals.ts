@@ -3,8 +3,9 @@
 import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import type { Position } from '#contract/client/engine-client'
 import type { ProposalWaiter } from './append.ts'
-import { encodeForget, encodeHold, encodeRelease, encodeRemove, type Release } from './control-record.ts'
+import { encodeForget, encodeHold, encodeRelease, encodeRemove, encodeTrim, type Release } from './control-record.ts'
 import type { HoldingChange } from './holding-table.ts'
 
 interface WaitingRelease extends Release {
@@ -41,6 +42,10 @@ export class ControlProposals {
 
   forget(publishers: readonly number[]): Promise<void> {
     return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeForget(publishers), () => resolve(), reject))
+  }
+
+  trim(position: Position): Promise<void> {
+    return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeTrim(position), () => resolve(), reject))
   }
 
   /** Resolves once it is committed, with whether the log knew the topic. */

@@ -8,6 +8,7 @@
 //            | position u64                     kind 4, mark: the retained values of all records before it are in the metadata
 //            | publisher u64 sequence u32 epoch u64     kind 6, release on the connection of that epoch
 //            | node u32 holding u8 since u64      kind 7, hold: what the replica of a node has of the records (holding-table.ts): 0 whole, 1 newest, 2 filling
+//            | position u64                     kind 8, trim: the records before it are given up on all replicas
 //            | UTF-8                            kind 5, remove: the topic of this name goes, with the records that it has now
 //
 // A record batch begins with a magic of its own, so an entry tells by its first four bytes what it is, and a batch needs no envelope.
@@ -22,7 +23,7 @@ import { HOLDINGS, type HoldingChange } from './holding-table.ts'
 const CONTROL_MAGIC = 0x524d5143 // 'RMQC'
 const CONTROL_VERSION = 1
 const HEADER_BYTES = 10
-const KIND = { release: 1, forget: 2, written: 3, mark: 4, remove: 5, releaseOfEpoch: 6, hold: 7 } as const
+const KIND = { release: 1, forget: 2, written: 3, mark: 4, remove: 5, releaseOfEpoch: 6, hold: 7, trim: 8 } as const
 const WRITTEN_BYTES = 36
 const HOLD_BYTES = 13
 
@@ -38,6 +39,7 @@ export type ControlRecord =
   | { readonly kind: 'forget'; readonly publishers: readonly number[] }
   | { readonly kind: 'written'; readonly written: Written }
   | { readonly kind: 'mark'; readonly mark: Position }
+  | { readonly kind: 'trim'; readonly position: Position }
   | { readonly kind: 'remove'; readonly topic: string }
   | { readonly kind: 'hold'; readonly change: HoldingChange }
 
@@ -81,9 +83,13 @@ export function encodeWritten({ node, boot, number, base, end }: Written): Buffe
   return bytes
 }
 
-export function encodeMark(mark: Position): Buffer {
-  const bytes = header(KIND.mark, 1, 8)
-  writeUint64(bytes, mark, HEADER_BYTES)
+export const encodeMark = (mark: Position): Buffer => encodePosition(KIND.mark, mark)
+
+export const encodeTrim = (position: Position): Buffer => encodePosition(KIND.trim, position)
+
+function encodePosition(kind: number, position: Position): Buffer {
+  const bytes = header(kind, 1, 8)
+  writeUint64(bytes, position, HEADER_BYTES)
   return bytes
 }
 
@@ -134,9 +140,10 @@ export function decodeControl(bytes: Buffer): ControlRecord {
     return { kind: 'forget', publishers }
   }
   if (kind === KIND.remove) return { kind: 'remove', topic: bytes.toString('utf8', HEADER_BYTES) }
-  if (kind === KIND.mark) {
+  if (kind === KIND.mark || kind === KIND.trim) {
     expectLength(bytes, 8)
-    return { kind: 'mark', mark: readUint64(bytes, HEADER_BYTES) }
+    const position = readUint64(bytes, HEADER_BYTES)
+    return kind === KIND.mark ? { kind: 'mark', mark: position } : { kind: 'trim', position }
   }
   if (kind === KIND.written) {
     expectLength(bytes, WRITTEN_BYTES)

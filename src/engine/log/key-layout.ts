@@ -2,7 +2,9 @@
 // Where the state of a stored log lives in the key-value store, and the bytes of its values.
 //
 //   key      := 'e' log u32 kind
-//   kind     := 'd' name                           a topic that an operator has removed: its records before a position still have to go; only in clusters
+//   kind     := 'b'                                where the log begins on all replicas, once it was trimmed (trim.ts)
+//             | 'd' name                           a topic that an operator has removed: its records before a position still have to go; only in clusters
+//             | 'i' base position u64              a span of packed records, with the newest time in it (search/packed-times.ts)
 //             | 'm'                                the state itself
 //             | 'k' topic id u32 hash u32 position u64  a record with a key: `hash` is the crc32c of that
 //             | 'n' node u32                       the last numbers of a node that writes to the log; only in clusters
@@ -21,7 +23,7 @@
 //   extent   := first entry index u64 | entries u32                                  the highest bit of `entries`: trimmed
 //   run      := record batch                                                        rocksdb
 //             | reference                                                            segment: where in the Raft log it is (reference.ts)
-//   d        := position u64
+//   b, d     := position u64
 //   k        := empty
 //   sequence := position u64 | epoch u64
 //   topic    := id u32 | last position u64
@@ -57,7 +59,9 @@ export const LOG_PREFIX_BYTES = 5
 const PREFIX_BYTES = LOG_PREFIX_BYTES + 1
 
 const KIND = {
+  trim: 0x62,
   doomed: 0x64,
+  span: 0x69,
   recordKey: 0x6b,
   state: 0x6d,
   writer: 0x6e,
@@ -127,6 +131,8 @@ export const logOfKey = (key: Buffer): LogId => key.readUInt32BE(1)
 /** The keys of one log. */
 export class LogKeys {
   readonly state: Buffer
+  readonly trim: Buffer
+  readonly #span: Buffer
   readonly #recordKey: Buffer
   readonly #writer: Buffer
   readonly #holding: Buffer
@@ -146,6 +152,8 @@ export class LogKeys {
       return bytes
     }
     this.state = prefix(KIND.state)
+    this.trim = prefix(KIND.trim)
+    this.#span = prefix(KIND.span)
     this.#recordKey = prefix(KIND.recordKey)
     this.#writer = prefix(KIND.writer)
     this.#holding = prefix(KIND.holding)
@@ -187,6 +195,12 @@ export class LogKeys {
 
   get holdings(): KvRange {
     return { gte: this.#holding, lt: prefixEnd(this.#holding) }
+  }
+
+  span(base: Position): Buffer {
+    const key = this.chunk(base)
+    this.#span.copy(key)
+    return key
   }
 
   doomed(topic: string): Buffer {
@@ -292,7 +306,7 @@ export function positionOfKey(key: Buffer): Position | undefined {
   if (kind === KIND.run) return runBaseOf(key)
   return kind === KIND.chunk ? chunkBaseOf(key) : undefined
 }
-/** Base position in the key of a chunk. */
+/** Base position in the key of a chunk, or of a span. */
 export const chunkBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES)
 /** Base position in the key of a run. */
 export const runBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 4)

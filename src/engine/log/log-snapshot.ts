@@ -5,6 +5,7 @@
 // sent the entries from there on and makes the index itself. With it come the records that have moved into the store (clearing.ts), and what the log remembers
 // beside its records, as of now. To apply older entries to newer tables leads to the same tables, as entries set values and never add to them.
 import { must } from '#base/assert'
+import { prefixEnd } from '#base/bytes'
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { encodePairs, installPairs, type StateSnapshot } from '#raft'
@@ -40,6 +41,7 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotC
   const main = kv.iterate({ gte: keys.state, lt })
   // The index of keys comes before the state, and may be newer: what it has beyond the end is written again with its records.
   const tables = [
+    { gte: keys.trim, lt: prefixEnd(keys.trim) },
     keys.writers,
     keys.holdings,
     keys.producers,

@@ -103,7 +103,7 @@ export class Retention {
     }
   }
 
-  /** The oldest chunks, as far as they are over a limit or below the start already. */
+  /** The oldest chunks, as far as they are over a limit or before the first position already. */
   async #expired(nowMs: number, through: number, givesUpAll: boolean): Promise<Chunk[]> {
     const { maxAgeMs, maxBytes } = this.#limits
     const bound = this.#bound(givesUpAll)
@@ -113,7 +113,7 @@ export class Retention {
     for (const chunk of chunks) {
       const isOld = maxAgeMs > 0 && chunk.appendTimeMs < nowMs - maxAgeMs
       const isCaught = chunk.extent !== undefined && chunk.extent.first <= through
-      if (chunk.end > bound || !(chunk.end <= this.#machine.start || givesUpAll || isOld || isCaught || bytesOver > 0)) break
+      if (chunk.end > bound || !(chunk.end <= this.#machine.first || givesUpAll || isOld || isCaught || bytesOver > 0)) break
       bytesOver -= chunk.bytes
       count++
     }

@@ -62,6 +62,8 @@ export interface StoredLogState {
   readonly holdings: readonly PartialReplica[]
   /** Topics that were removed, and the position before which their records still have to go. */
   readonly doomed: ReadonlyMap<string, Position>
+  /** Records before it are given up on all replicas. */
+  readonly trim: Position
   /** About when its last record was appended, and not later; 0 for an empty log. */
   readonly lastAppendTimeMs: number
 }
@@ -121,8 +123,10 @@ export class StoredLog {
     for await (const { key, value } of this.#pairs(this.keys.holdings)) holdings.push(decodeHolding(key, value))
     const doomed = new Map<string, Position>()
     for await (const { key, value } of this.#pairs(this.keys.allDoomed)) doomed.set(topicNameOf(key), readUint64(value, 0))
+    const trimmed = await this.#kv.get(this.keys.trim)
+    const trim = trimmed === undefined ? 0 : readUint64(trimmed, 0)
     const lastAppendTimeMs = (await this.chunkUpTo(state.end))?.appendTimeMs ?? 0
-    return { state, topics: [...topics.values()], sequences, epochs, writers, producers, holdings, doomed, lastAppendTimeMs }
+    return { state, topics: [...topics.values()], sequences, epochs, writers, producers, holdings, doomed, trim, lastAppendTimeMs }
   }
 
   /** Positions in [from, to) of records of a topic whose key may be this one, ascending, at most `limit`. Some may be gone, or have another key of the same hash. */
@@ -182,10 +186,11 @@ export class StoredLog {
 
   /** The first chunk from `position` on that has its records in the Raft log; undefined when none has. Only of a log of type segment. */
   async firstWholeChunk(position: Position): Promise<Chunk | undefined> {
-    for (let from = position; ; ) {
-      const chunks = await this.chunks(from, Number.MAX_SAFE_INTEGER, PAGE_COUNT)
+    // Mostly it is the first one.
+    for (let from = position, limit = 1; ; limit = PAGE_COUNT) {
+      const chunks = await this.chunks(from, Number.MAX_SAFE_INTEGER, limit)
       const whole = chunks.find(({ extent }) => extent !== undefined && extent.count > 0)
-      if (whole !== undefined || chunks.length < PAGE_COUNT) return whole
+      if (whole !== undefined || chunks.length < limit) return whole
       from = (chunks.at(-1) as Chunk).end
     }
   }

@@ -38,6 +38,7 @@ import type { StripeMetrics } from './stripe-metrics.ts'
 import { Tail, type TailBudget } from './tail.ts'
 import type { Topic } from './topic.ts'
 import { TopicDictionary } from './topic-dictionary.ts'
+import { Trim } from './trim.ts'
 import type { Unpacker } from './unpacker.ts'
 import { WriterTable } from './writer-table.ts'
 
@@ -98,6 +99,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly writers = new WriterTable()
   readonly producers = new ProducerTable()
   readonly holdings: HoldingTable
+  readonly trim = new Trim()
   /** Topics that an operator has removed on all replicas: their records before the position go with the next round of retention. */
   readonly doomed = new Map<string, Position>()
   readonly tail: Tail
@@ -179,7 +181,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** First position that can be read, here or on another node. */
   get first(): Position {
-    return this.#tables === undefined ? this.tail.first : this.#start
+    return this.#tables === undefined ? this.tail.first : Math.max(this.#start, Math.min(this.trim.position, this.#end))
   }
 
   /** What is before `heldFrom` is read from other nodes. */
@@ -214,6 +216,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.writers.restore(writers)
     this.producers.restore(loaded.producers)
     this.holdings.restore(holdings)
+    this.trim.position = loaded.trim
     this.doomed.clear()
     for (const [topic, end] of doomed) this.doomed.set(topic, end)
     this.#lastAppendTimeMs = lastAppendTimeMs
@@ -416,6 +419,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
       })
     else if (control.kind === 'remove') reply = [this.#doom(control.topic, operations)]
     else if (control.kind === 'mark') this.retained.told(control.mark)
+    else if (control.kind === 'trim') this.trim.raise(control.position, this.stored?.log.keys, operations)
     else if (control.kind === 'hold') reply = [this.#hold(index, control.change, operations)]
     else if (control.kind === 'written') this.writers.note(control.written, control.written.base, control.written.end)
     else for (const publisher of control.publishers) this.#forget(publisher, operations)

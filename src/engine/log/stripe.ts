@@ -251,6 +251,12 @@ export class Stripe implements Proposals, AppendOwner {
     return await this.#control.removeTopic(topic)
   }
 
+  /** Gives up the records before a position on all replicas. Any replica may be asked; resolves when it holds here. */
+  async trim(position: Position): Promise<void> {
+    this.#requireOpen()
+    await this.#control.trim(position)
+  }
+
   /** Says what the replica of a node is to keep from now on. Only where the log is led; resolves when this replica has applied it. */
   async setHolding(node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
     this.#requireOpen()

@@ -110,6 +110,11 @@ export class TopicDictionary {
     return bounded(found, countMax)
   }
 
+  /** May be gone through in several turns. */
+  all(): Iterable<Topic> {
+    return this.#byId.values()
+  }
+
   /** Topics with a last position at or after `from`, the most recent first. */
   *recent(from: Position): IterableIterator<Topic> {
     for (let topic = this.#newest; topic !== undefined && topic.last >= from; topic = topic.older) yield topic

@@ -61,7 +61,11 @@ function createLogCare(table: LogTable, carers: LogCarers): LogCare {
       const { machine } = stripe
       const { topic, partition } = must(table.describe(machine.log), 'a log that is opened is in the table')
       if (partition !== undefined) {
-        if (segments !== undefined) upkeep.add(machine, partitions.add(stripe, partition, segments))
+        // A node without data has no files.
+        if (segments === undefined) return
+        const kept = partitions.add(stripe, partition, segments, metricsOf(machine.storage))
+        upkeep.add(machine, kept)
+        room?.addPartition(machine.log, kept, segments)
         return
       }
       const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)

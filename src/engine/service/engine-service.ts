@@ -49,6 +49,7 @@ import { LogReader, requireLed } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 import { LogGrowth } from './partition/log-growth.ts'
+import { SearchesHere } from './partition/log-searches.ts'
 import { PartitionCare } from './partition/partition-care.ts'
 import { Partitions } from './partition/partitions.ts'
 import { PublisherSequences } from './publisher-sequences.ts'
@@ -106,12 +107,12 @@ export class EngineService implements EngineClient, ShareClient, Component {
         this.#cluster?.passOn(log, batch)
       },
     }
-    const stored = this.#growth.after(this.#feed)
+    this.#partitionCare = new PartitionCare(ports.kv)
+    const stored = this.#growth.after(this.#feed, this.#partitionCare)
     const listenerOf = (storage: StorageType): CommitListener => (storage !== 'memory' ? stored : cluster ? inMemory : this.#feed)
     const shares = createStripeShares({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    this.#partitionCare = new PartitionCare(metricsOf('segment'))
     const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
     this.#table = new LogTable(options.stripes, create)
     this.topics = new TopicList(this.#table, (storage, topic) => this.removeTopic(storage, topic))
@@ -122,13 +123,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const rounds = this.#retention.rounds(machines, segments)
     this.#upkeep = new Upkeep(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_PLACES)
     this.#room = options.room && this.#keepRoom(options.room, logger, segments)
-    this.#cluster = cluster && this.#joinCluster(cluster)
+    const searches = new SearchesHere(ports.clock, this.#table, this.#partitionCare)
+    this.#cluster = cluster && this.#joinCluster(cluster, searches)
     this.#reader = new LogReader(this.#table, this.#upkeep, () => this.#cluster, true)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaCare({ ...ports, logger }, this.#table, this.#cluster.reads, options.placeLog)
     this.#independent = this.#createOwnLogs(meta, groups, segments, create)
     const parts = { table: this.#table, logs: this.#independent, cluster: this.#cluster, growth: this.#growth, care: this.#partitionCare }
-    this.partitions = new Partitions({ ...parts, node: options.node })
+    this.partitions = new Partitions({ ...parts, clock: ports.clock, node: options.node, searches })
     this.#sequences = new PublisherSequences({
       get: (log) => this.#table.get(log),
       asked: () => this.#asked(),
@@ -219,8 +221,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
     return kept.map(({ machine }) => {
       const description = must(this.#table.describe(machine.log), 'a log of the table has a description')
-      const { maxAgeMs, maxBytes } = this.#partitionCare.retentionOf(machine.log)?.limits ?? this.#retention.limitsOf(machine)
-      return reportLog(description, machine, this.#upkeep, { maxAgeMs, maxBytes })
+      const limits = this.#partitionCare.retentionOf(machine.log)?.limits ?? this.#retention.limitsOf(machine)
+      return reportLog(description, machine, this.#upkeep, limits)
     })
   }
 
@@ -392,10 +394,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
   }
 
-  /** All of these, when they can tell what they know. Rejects with notReady or stopping. */
+  /** The logs that can know sequences of publishers, which partitions do not, when they can tell what they know. Rejects with notReady or stopping. */
   async #asked(): Promise<readonly Stripe[]> {
     if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the engine of this node is stopping')
-    const stripes = this.#serving()
+    const stripes = this.#serving().filter(({ machine }) => this.describe(machine.log)?.partition === undefined)
     requireLed(this.#own(stripes))
     await this.#catchUp(stripes)
     return stripes
@@ -406,8 +408,9 @@ export class EngineService implements EngineClient, ShareClient, Component {
     if (this.#cluster !== undefined) await this.#cluster.catchUp(stripes.map(({ machine }) => machine.log))
   }
 
-  #joinCluster(options: EngineClusterOptions): EngineCluster {
+  #joinCluster(options: EngineClusterOptions, searches: SearchesHere): EngineCluster {
     return new EngineCluster(this.#ports, options, {
+      searches,
       replicaOf: (log) => this.#table.get(log),
       retainedUpTo: (log, position) => this.#retainedHere(log, position),
       reads: this.#options.keepsRecords === false ? undefined : new LogReader(this.#table, this.#upkeep, () => this.#cluster, false),

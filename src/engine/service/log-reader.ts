@@ -37,7 +37,8 @@ export class LogReader implements LogReads {
     return stripe === undefined ? Promise.resolve(this.#nothingOf(request)) : this.readFrom(stripe.machine, request)
   }
 
-  readFrom(machine: StripeMachine, request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+  readFrom(machine: StripeMachine, asked: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+    const request = asked.from < machine.trim.position ? { ...asked, from: machine.trim.position } : asked
     const { log, catchUp } = machine
     const distant = this.#distant(machine, request.from)
     const reading = distant === undefined ? catchUp.read(request) : distant.read({ ...request, log })
@@ -62,8 +63,9 @@ export class LogReader implements LogReads {
     return reading
   }
 
-  async fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
+  async fetch(log: LogId, asked: readonly Position[]): Promise<readonly RecordBatch[]> {
     const machine = this.#stripeOf(log)?.machine
+    const positions = asked.filter((position) => position >= (machine?.trim.position ?? 0))
     try {
       if (machine === undefined) return []
       await this.#cluster?.reach(machine.log, () => machine.end, positions.at(-1) ?? 0)
@@ -85,7 +87,9 @@ export class LogReader implements LogReads {
       const oldest = machine.tail.entry(0)
       const isNew = oldest !== undefined && oldest.batch.appendTimeMs < timeMs
       const distant = isNew ? undefined : this.#distant(machine, machine.first)
-      return distant === undefined ? await positionAt(machine, timeMs) : await distant.positionAt(machine.log, timeMs)
+      const position = distant === undefined ? await positionAt(machine, timeMs) : await distant.positionAt(machine.log, timeMs)
+      // Another replica that asks takes the answer for its own start, which lies between chunks.
+      return this.#asksOthers ? Math.max(position, machine.first) : position
     } catch (error) {
       if (machine.isAbandoned) return 0
       throw error

@@ -48,10 +48,19 @@ export interface RoomOptions {
   readonly reclaimLog: () => Promise<void>
 }
 
+export type RoomClearing = Pick<Clearing, 'oldestMs' | 'run'>
+
+/** Nothing is known of the readers of a partition: its messages count as unread. */
+export interface RoomPartition {
+  readonly clearing: RoomClearing
+  /** False while nothing of it may go for want of room. */
+  readonly mayLose: boolean
+}
+
 /** Where messages take room that can be given back together. */
 export interface RoomPlace {
   /** By log. */
-  readonly clearings: ReadonlyMap<LogId, Clearing>
+  readonly clearings: ReadonlyMap<LogId, RoomClearing>
   /** Files of type segment; absent where the records are in the key-value store. */
   readonly segments?: SegmentStore
 }
@@ -75,7 +84,8 @@ export class RoomKeeper {
   readonly #options: RoomOptions
   readonly #services: RoomServices
   readonly #claims: KnownClaims
-  readonly #places = new Set<RoomPlace & { readonly clearings: Map<LogId, Clearing> }>()
+  readonly #places = new Set<RoomPlace & { readonly clearings: Map<LogId, RoomClearing> }>()
+  readonly #partitions = new Map<LogId, Required<RoomPlace> & { readonly partition: RoomPartition }>()
   #freeMinBytes: number
   #unseenBytes = UNSEEN_BYTES_MIN
   #sizeBytes = 0
@@ -100,7 +110,12 @@ export class RoomKeeper {
     else for (const [log, clearing] of clearings) shared.clearings.set(log, clearing)
   }
 
+  addPartition(log: LogId, partition: RoomPartition, segments: SegmentStore): void {
+    this.#partitions.set(log, { clearings: new Map([[log, partition.clearing]]), segments, partition })
+  }
+
   remove(log: LogId): void {
+    this.#partitions.delete(log)
     for (const place of this.#places) if (place.clearings.delete(log) && place.clearings.size === 0) this.#places.delete(place)
   }
 
@@ -193,16 +208,21 @@ export class RoomKeeper {
     if (missing <= 0 || missing > this.#heldBytes()) return
     // More than was missing, since messages come meanwhile; and not without end, since others may take the room.
     for (let left = missing * GIVEN_UP_MAX; left > 0 && !this.#stopping && (await this.#missing()) > 0; ) {
-      const [oldest] = await byAge([...this.#places])
+      const [oldest] = await byAge(this.#losing())
       const bytes = oldest === undefined ? 0 : await this.#clear(oldest, claims, EFFORT.last)
       if (bytes === 0) return
       left -= bytes
     }
   }
 
+  /** Where unread messages may be given up. */
+  #losing(): readonly RoomPlace[] {
+    return [...this.#places, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
+  }
+
   #heldBytes(): number {
     let bytes = this.#services.tableBytes()
-    for (const { segments } of this.#places) bytes += segments?.pressure().bytes ?? 0
+    for (const { segments } of this.#losing()) bytes += segments?.pressure().bytes ?? 0
     return bytes
   }
 

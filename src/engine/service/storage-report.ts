@@ -13,6 +13,8 @@ export interface LogReport {
   readonly model: StorageModel
   /** That the log belongs to; undefined for a stripe. */
   readonly topic: string | undefined
+  /** Index of the partition that it is; undefined for other logs. */
+  readonly partition: number | undefined
   /** First position kept. */
   readonly start: Position
   readonly end: Position
@@ -39,7 +41,7 @@ export interface LogReport {
 }
 
 export function reportLog(
-  { model, topic }: LogDescription,
+  { model, topic, partition }: LogDescription,
   machine: StripeMachine,
   upkeep: Upkeep,
   retention: LogReport['retention'],
@@ -50,6 +52,7 @@ export function reportLog(
     type: storage,
     model,
     topic,
+    partition: partition?.index,
     start: first,
     end,
     bytes: stored?.writer.storedBytes ?? tail.sizeBytes,

@@ -55,8 +55,14 @@ export class TopicList implements TopicDirectory {
     )
   }
 
+  /** Partitions stay: they belong to those who made them. Rejects with conflict for a topic that has nothing else. */
   async deleteTopic(name: string): Promise<boolean> {
-    const storages = new Set(this.#find(name).map(({ log }) => log.storage))
+    const storages = new Set(this.#find(name).flatMap(({ log }) => (log.partition === undefined ? [log.storage] : [])))
+    if (storages.size === 0 && this.#table.hasPartitions(name))
+      throw new PlatformError(
+        ERROR_CODES.conflict,
+        `'${name}' has its messages in partitions, which go only when the topic that has them is deleted`,
+      )
     const removed = await Promise.all([...storages].map((storage) => this.#remove(storage, name)))
     return removed.includes(true)
   }

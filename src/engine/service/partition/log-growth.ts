@@ -16,15 +16,16 @@ export class LogGrowth {
     this.#grown?.(log)
   }
 
-  /** A listener for stored logs that tells `first`, and then the follower. */
-  after(first: Required<CommitListener>): CommitListener {
+  /** A listener for stored logs that tells the feed and the care of partitions, and then the follower. */
+  after(feed: Required<CommitListener>, care: CommitListener): CommitListener {
     return {
       onCommitted: (log, batch) => {
-        first.onCommitted(log, batch)
+        feed.onCommitted(log, batch)
+        care.onCommitted(log, batch)
         this.tell(log)
       },
       onSkipped: (log, from) => {
-        first.onSkipped(log, from)
+        feed.onSkipped(log, from)
         this.tell(log)
       },
     }

@@ -1,43 +1,58 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much is kept of each partition. Neither the limits of the node nor those of `[[topic]]` tables apply (D-812).
+// What looks after the partitions that have files on this node: their retention, and their index of times.
+import type { Kv } from '#base/port/kv'
 import type { LogId, PartitionName } from '#contract/client/engine-client'
 import type { PartitionKeeping } from '#contract/client/partition-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import { PackedTimes } from '../../log/search/packed-times.ts'
 import type { SegmentStore } from '../../log/segment-retention.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import { PartitionRetention } from './partition-retention.ts'
 
+interface CaredPartition {
+  readonly retention: PartitionRetention
+  readonly times: PackedTimes
+  readonly files: SegmentStore
+}
+
 export class PartitionCare {
-  readonly #metrics: StripeMetrics
-  /** Of the partitions that have files on this node. */
-  readonly #retentions = new Map<LogId, PartitionRetention>()
+  readonly #kv: Kv
+  readonly #partitions = new Map<LogId, CaredPartition>()
   #keeping: (partition: PartitionName) => PartitionKeeping | undefined = () => undefined
 
-  /** `metrics`: of the logs of type segment. */
-  constructor(metrics: StripeMetrics) {
-    this.#metrics = metrics
+  constructor(kv: Kv) {
+    this.#kv = kv
   }
 
   keepBy(keeping: (partition: PartitionName) => PartitionKeeping | undefined): void {
     this.#keeping = keeping
   }
 
-  add(stripe: Stripe, partition: PartitionName, files: SegmentStore): PartitionRetention {
-    const retention = new PartitionRetention(stripe, files, () => this.#keeping(partition), this.#metrics)
-    this.#retentions.set(stripe.machine.log, retention)
+  add(stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
+    const times = new PackedTimes(stripe.machine, this.#kv)
+    const retention = new PartitionRetention(stripe, { files, times, metrics, keeping: () => this.#keeping(partition) })
+    this.#partitions.set(stripe.machine.log, { retention, times, files })
     return retention
   }
 
   remove(log: LogId): void {
-    this.#retentions.delete(log)
+    this.#partitions.delete(log)
   }
 
-  /** Undefined for a log that is no partition, or has no files here. */
+  onCommitted(log: LogId, batch: RecordBatch): void {
+    if (batch.hasPacked) this.timesOf(log)?.note(batch)
+  }
+
   retentionOf(log: LogId): PartitionRetention | undefined {
-    return this.#retentions.get(log)
+    return this.#partitions.get(log)?.retention
+  }
+
+  timesOf(log: LogId): PackedTimes | undefined {
+    return this.#partitions.get(log)?.times
   }
 
   bytesOf(log: LogId): number {
-    return this.#retentions.get(log)?.files.pressure().bytes ?? 0
+    return this.#partitions.get(log)?.files.pressure().bytes ?? 0
   }
 }

@@ -1,34 +1,127 @@
 // SPDX-License-Identifier: Apache-2.0
-// Retention of one partition: the log gives up its oldest chunks by age and by bytes, and its files follow.
+// Retention of one partition: the log gives up its oldest chunks by age, by bytes, by a trim or for want of room, and its files follow. Neither the limits of the node nor those of
+// `[[topic]]` tables apply (D-812).
+import { must } from '#base/assert'
+import { isPlatformError } from '#base/error'
+import type { Position } from '#contract/client/engine-client'
 import type { PartitionKeeping } from '#contract/client/partition-client'
+import type { Claims, ClearingGoal } from '../../log/clearing.ts'
 import { Retention, type RetentionLimits } from '../../log/retention.ts'
+import type { PackedTimes } from '../../log/search/packed-times.ts'
 import type { SegmentStore } from '../../log/segment-retention.ts'
 import type { Stripe } from '../../log/stripe.ts'
+import type { StripeStore } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import type { RoomClearing } from '../room-keeper.ts'
 import type { RetentionRound } from '../upkeep.ts'
 
-export class PartitionRetention implements RetentionRound {
-  readonly files: SegmentStore
-  /** As of now. */
-  readonly limits: RetentionLimits
-  readonly #retention: Retention
+/** While records go, a file is closed when it has this part of what the log keeps, so that files hold about that much more than the log. */
+const FILE_PART = 1 / 4
+const FILE_BYTES_MIN = 1024 * 1024
 
-  /** `keeping`: undefined while it is not known, and then everything is kept. */
-  constructor({ machine }: Stripe, files: SegmentStore, keeping: () => PartitionKeeping | undefined, metrics: StripeMetrics) {
-    this.files = files
-    this.limits = {
-      get maxAgeMs() {
-        return keeping()?.maxAgeMs ?? 0
-      },
-      get maxBytes() {
-        return keeping()?.maxBytes ?? 0
-      },
-    }
-    this.#retention = new Retention(machine, this.limits, metrics)
+export interface PartitionRetentionParts {
+  readonly files: SegmentStore
+  readonly times: PackedTimes
+  readonly metrics: StripeMetrics
+  /** Undefined while it is not known, and then everything is kept. */
+  readonly keeping: () => PartitionKeeping | undefined
+}
+
+export class PartitionRetention implements RetentionRound {
+  readonly #stripe: Stripe
+  readonly #store: StripeStore
+  readonly #parts: PartitionRetentionParts
+  readonly #limits = { maxAgeMs: 0, maxBytes: 0 }
+  readonly #retention: Retention
+  /** When the oldest chunk was written, while the log has this start. */
+  #oldest: { readonly start: Position; readonly ms: number } | undefined
+  /** Start and end of the log when a round last saw to its files. */
+  #seen: { readonly start: Position; readonly end: Position } | undefined
+  /** Bytes that the files had ever taken when one was last closed here. */
+  #writtenAtClose = 0
+
+  constructor(stripe: Stripe, parts: PartitionRetentionParts) {
+    this.#stripe = stripe
+    this.#store = must(stripe.machine.stored, 'a partition with files is stored')
+    this.#parts = parts
+    this.#retention = new Retention(stripe.machine, this.#limits, parts.metrics)
+  }
+
+  get limits(): RetentionLimits {
+    const { maxAgeMs = 0, maxBytes = 0 } = this.#parts.keeping() ?? {}
+    return { maxAgeMs, maxBytes }
+  }
+
+  /** Whether its oldest records may go when the disk runs short: not those of a partition that is to keep everything, or the latest message of each key. */
+  get mayLose(): boolean {
+    const keeping = this.#parts.keeping()
+    return keeping !== undefined && keeping.compaction === undefined && (keeping.maxAgeMs > 0 || keeping.maxBytes > 0)
+  }
+
+  /** What the keeper of room does with it. Nothing is known of its readers, so records go only when unread ones are given up. */
+  readonly clearing: RoomClearing = {
+    oldestMs: async () => (this.mayLose && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY),
+    run: async (_claims: Claims, { through, givesUp }: ClearingGoal) => {
+      const { machine } = this.#stripe
+      const { start } = machine
+      if (!givesUp || !this.mayLose) return { bytes: 0, lost: 0 }
+      await this.#store.writer.persist()
+      const { storedBytes } = this.#store.writer
+      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes: 0 })
+      await this.#retention.run(0, () => machine.isAbandoned, through)
+      return { bytes: Math.max(0, storedBytes - this.#store.writer.storedBytes), lost: machine.start - start }
+    },
   }
 
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
+    const { machine } = this.#stripe
+    Object.assign(this.#limits, this.limits)
+    if (stopped() || machine.isAbandoned || !(await this.#isDue(nowMs))) return
+    const { start: before, end } = machine
     await this.#retention.run(nowMs, stopped)
-    await this.files.reclaim()
+    if (machine.start > before) this.#tellStart()
+    await this.#parts.times.removeOld()
+    await this.#closeFile(machine.start > (this.#seen?.start ?? 0) || machine.isPartial)
+    await this.#parts.files.reclaim()
+    this.#seen = { start: machine.start, end }
+  }
+
+  /** There may be thousands of partitions, most of them at rest: those cost no read. */
+  async #isDue(nowMs: number): Promise<boolean> {
+    const { start, first, end, isPartial } = this.#stripe.machine
+    const { maxAgeMs, maxBytes } = this.#limits
+    if (this.#seen?.start !== start || this.#seen.end !== end || first > start || isPartial) return true
+    if (maxBytes > 0 && this.#store.writer.storedBytes > maxBytes) return true
+    return maxAgeMs > 0 && (await this.#oldestMs()) < nowMs - maxAgeMs
+  }
+
+  async #oldestMs(): Promise<number> {
+    const { start, end } = this.#stripe.machine
+    if (this.#oldest?.start === start) return this.#oldest.ms
+    const [chunk] = await this.#store.log.chunks(start, end, 1)
+    if (chunk !== undefined) this.#oldest = { start, ms: chunk.appendTimeMs }
+    return chunk?.appendTimeMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** So all nodes name the same first position, also those that have no records to go by. A replica that misses it removes by its own rounds. */
+  #tellStart(): void {
+    const stripe = this.#stripe
+    const { start, trim } = stripe.machine
+    if (!stripe.leading || start <= trim.position) return
+    stripe.trim(start).catch((error: unknown) => {
+      if (!isPlatformError(error)) throw error
+    })
+  }
+
+  /** Only closed files are removed. `hasGivenUp`: records have gone since the last round. */
+  async #closeFile(hasGivenUp: boolean): Promise<void> {
+    if (!hasGivenUp) return
+    const { files } = this.#parts
+    const { start, end, isPartial } = this.#stripe.machine
+    const { bytes, freedBytes } = files.pressure()
+    const isWorthIt = bytes + freedBytes - this.#writtenAtClose >= Math.max(FILE_BYTES_MIN, this.#store.writer.storedBytes * FILE_PART)
+    if (!isWorthIt && (start < end || isPartial)) return
+    this.#writtenAtClose = bytes + freedBytes
+    await files.beginFile?.()
   }
 }

@@ -3,17 +3,25 @@
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
 import type { LogPlace, PartitionClient, PartitionKeeping } from '#contract/client/partition-client'
+import type { LogSearches } from '../../cluster/distant-reads.ts'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
 import type { OwnLogs } from '../own-logs.ts'
 import type { LogGrowth } from './log-growth.ts'
+import { MatchingEnd } from './matching-end.ts'
 import type { PartitionCare } from './partition-care.ts'
 import { nameOfPartition, partitionNamed } from './partition-name.ts'
 
+/** Filters of one log whose end is remembered; with one more all are forgotten. */
+const FILTERS_MAX = 16_384
+
 export interface PartitionsParts {
+  readonly clock: Clock
   readonly node: NodeId
   readonly table: LogTable
   readonly logs: OwnLogs
@@ -21,12 +29,15 @@ export interface PartitionsParts {
   readonly cluster: EngineCluster | undefined
   readonly growth: LogGrowth
   readonly care: PartitionCare
+  /** In the replicas of this node. */
+  readonly searches: LogSearches
 }
 
 export class Partitions implements PartitionClient {
   readonly #parts: PartitionsParts
   /** Creations that are under way, by the name in the catalogue. */
   readonly #creations = new Map<string, Promise<LogId>>()
+  readonly #matchingEnds = new WeakMap<StripeMachine, Map<string, MatchingEnd>>()
 
   constructor(parts: PartitionsParts) {
     this.#parts = parts
@@ -82,15 +93,42 @@ export class Partitions implements PartitionClient {
     this.#parts.growth.follow(grown)
   }
 
-  async trim(_log: LogId, _position: Position): Promise<void> {
-    throw new PlatformError(ERROR_CODES.notReady, 'logs cannot be trimmed yet')
+  async trim(log: LogId, position: Position): Promise<void> {
+    const { table } = this.#parts
+    const stripe = table.get(log)
+    if (stripe === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no log ${log}`)
+    assert(table.describe(log)?.partition !== undefined, 'only partitions are trimmed')
+    const { end, trim } = stripe.machine
+    if (position > end) throw new PlatformError(ERROR_CODES.offsetOutOfRange, `log ${log} ends at ${end}, before ${position}`)
+    if (position > trim.position) await stripe.trim(position)
   }
 
-  async packedAt(_log: LogId, _timeMs: number): Promise<Position | undefined> {
-    throw new PlatformError(ERROR_CODES.notReady, 'logs cannot be searched by the time of publishers yet')
+  async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
+    const { table } = this.#parts
+    const machine = table.get(log)?.machine
+    if (machine === undefined || machine.first === machine.end || table.describe(log)?.partition === undefined) return undefined
+    return await this.#searchesOf(machine).packedAt(machine.log, timeMs)
   }
 
-  async endOfMatching(_log: LogId, _filter: string): Promise<Position | undefined> {
-    throw new PlatformError(ERROR_CODES.notReady, 'logs cannot be searched for the last matching record yet')
+  async endOfMatching(log: LogId, filter: string): Promise<Position | undefined> {
+    const machine = this.#parts.table.get(log)?.machine
+    return machine && (await this.#matchingEndOf(machine, filter).get())
+  }
+
+  #matchingEndOf(machine: StripeMachine, filter: string): MatchingEnd {
+    let ends = this.#matchingEnds.get(machine)
+    const known = ends?.get(filter)
+    if (known !== undefined) return known
+    if (ends === undefined || ends.size >= FILTERS_MAX) ends = new Map()
+    const end = new MatchingEnd(machine, this.#parts.clock, filter, (range) =>
+      this.#searchesOf(machine).lastMatch(machine.log, filter, range),
+    )
+    this.#matchingEnds.set(machine, ends.set(filter, end))
+    return end
+  }
+
+  #searchesOf(machine: StripeMachine): LogSearches {
+    const { cluster, searches } = this.#parts
+    return machine.isPartial && cluster !== undefined ? cluster.reads : searches
   }
 }

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the last record of a log whose topic matches a filter. The dictionary tells about where it is, since a topic's last position there is that of a whole batch or chunk; the
+// records themselves tell exactly.
+import type { Clock } from '#base/port/clock'
+import { matches } from '#base/topic-filter'
+import { inTurns } from '#base/turns'
+import type { Position } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { FilterSet } from '../filter-set.ts'
+import type { StripeMachine } from '../stripe-machine.ts'
+import type { Tail } from '../tail.ts'
+import type { TopicDictionary } from '../topic-dictionary.ts'
+
+/** Topics that are compared with the filter in one go. */
+const TOPICS_STEP = 4096
+/** Positions of the first look back, and of a range that is read rather than halved. */
+const WINDOW = 256
+const READ_BYTES = 256 * 1024
+
+/** Positions [from, to). */
+export interface Range {
+  readonly from: Position
+  readonly to: Position
+}
+
+/** Looks back from the end of the tail to `from`, for a bounded time. `end` is the position after the last matching record; without one, nothing matches from `clearFrom` on. */
+export function lastMatchInTail(tail: Tail, filter: string, from: Position): { readonly end?: Position; readonly clearFrom: Position } {
+  let clearFrom = tail.end
+  for (let at = tail.count - 1, looked = 0; at >= 0 && clearFrom > from && looked < TOPICS_STEP; at--) {
+    const { batch, base } = tail.entry(at) as NonNullable<ReturnType<Tail['entry']>>
+    const isWanted = batch.topics.map((topic) => matches(filter, topic))
+    const end = isWanted.includes(true) ? endOfLast(batch, tail.end, isWanted) : undefined
+    if (end !== undefined) return { end, clearFrom: end }
+    looked += isWanted.length
+    clearFrom = base
+  }
+  return { clearFrom }
+}
+
+/** Position after the last matching record in the range; undefined when there is none. Rejects with notReady on a replica that lacks records. */
+export async function lastMatch(machine: StripeMachine, clock: Clock, filter: string, range: Range): Promise<Position | undefined> {
+  const from = Math.max(range.from, machine.first)
+  if (from >= range.to) return undefined
+  const filters = new FilterSet([filter])
+  const dictionary = range.to - from > WINDOW ? machine.stored?.dictionary : undefined
+  let to = dictionary === undefined ? range.to : Math.min(range.to, (await lastPositionOf(dictionary, clock, filter, from)) + 1)
+  // Further and further back until something matches, and then by halves to the last one.
+  let found: Match | undefined
+  for (let span = WINDOW; found === undefined; span *= 4) {
+    if (to <= from) return undefined
+    const begin = Math.max(from, to - span)
+    found = await firstMatches(machine, filters, { from: begin, to })
+    if (found === undefined) to = begin
+  }
+  while (found.next < to) {
+    const middle: Position = to - found.next > WINDOW ? Math.floor((found.next + to) / 2) : found.next
+    const later = await firstMatches(machine, filters, { from: middle, to })
+    if (later === undefined) to = middle
+    else found = later
+  }
+  return found.end
+}
+
+/** `end` is the position after a matching record, and none lies between there and `next`. */
+interface Match {
+  readonly end: Position
+  readonly next: Position
+}
+
+/** The last matching record of the first read that finds any in the range. */
+async function firstMatches({ catchUp }: StripeMachine, filters: FilterSet, { from, to }: Range): Promise<Match | undefined> {
+  for (let at = from; at < to; ) {
+    const { batches, next, atEnd } = await catchUp.readMatching(filters, at, READ_BYTES, to - at)
+    for (const batch of batches.toReversed()) {
+      const end = endOfLast(batch, to)
+      if (end !== undefined) return { end, next: atEnd ? to : next }
+    }
+    if (atEnd) break
+    at = next
+  }
+  return undefined
+}
+
+/** Position after the last record of a batch that begins before `to`. `isWanted`: by the topics of the batch; all are without it. */
+function endOfLast(batch: RecordBatch, to: Position, isWanted?: readonly boolean[]): Position | undefined {
+  const cursor = new RecordCursor()
+  let end: Position | undefined
+  cursor.reset(batch)
+  while (cursor.next() && cursor.position < to) if (isWanted?.[cursor.topic] ?? true) end = cursor.position + cursor.count
+  return end
+}
+
+/** No matching record lies after this position; below `from` when none lies from there on. */
+async function lastPositionOf(dictionary: TopicDictionary, clock: Clock, filter: string, from: Position): Promise<Position> {
+  let last = -1
+  const selected = dictionary.select(new FilterSet([filter]), from, TOPICS_STEP)
+  if (selected !== undefined) return selected.reduce((highest, topic) => Math.max(highest, topic.last), last)
+  let left = TOPICS_STEP
+  for (const topic of dictionary.recent(from)) {
+    if (matches(filter, topic.name)) return topic.last
+    if (--left === 0) break
+  }
+  await inTurns(clock, dictionary.all(), (topic) => {
+    if (topic.last > last && matches(filter, topic.name)) last = topic.last
+  })
+  return last
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Searches in the logs of this node, for itself and for nodes that lack the records.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { LogSearches } from '../../cluster/distant-reads.ts'
+import { lastMatch, type Range } from '../../log/search/last-match.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { LogTable } from '../log-table.ts'
+import type { PartitionCare } from './partition-care.ts'
+
+/** All of it rejects with notReady where the replica is not whole, or is behind: another node may know. */
+export class SearchesHere implements LogSearches {
+  readonly #clock: Clock
+  readonly #table: LogTable
+  readonly #care: PartitionCare
+
+  constructor(clock: Clock, table: LogTable, care: PartitionCare) {
+    this.#clock = clock
+    this.#table = table
+    this.#care = care
+  }
+
+  async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
+    const times = this.#care.timesOf(this.#whole(log, 0).log)
+    if (times === undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${log} is not open as a partition on this node`)
+    return await times.find(timeMs)
+  }
+
+  async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
+    return await lastMatch(this.#whole(log, range.to), this.#clock, filter, range)
+  }
+
+  #whole(log: LogId, end: Position): StripeMachine {
+    const machine = this.#table.get(log)?.machine
+    if (machine !== undefined && !machine.isPartial && machine.end >= end) return machine
+    throw new PlatformError(ERROR_CODES.notReady, `this node does not have all records of log ${log}`)
+  }
+}

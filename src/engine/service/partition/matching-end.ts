@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// Where the records of a log end that match one filter. The answer is remembered, so that the next question looks only at the batches that have come since (D-815).
+import type { Clock } from '#base/port/clock'
+import type { Position } from '#contract/client/engine-client'
+import { Exclusive } from '../../log/exclusive.ts'
+import { lastMatchInTail, type Range } from '../../log/search/last-match.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+
+/** The record may go with its topic, and nobody tells: after this time it is looked for again. */
+const TRUSTED_MS = 1_000
+
+export class MatchingEnd {
+  readonly #machine: StripeMachine
+  readonly #clock: Clock
+  readonly #filter: string
+  /** In a replica that has all records, here or elsewhere. */
+  readonly #search: (range: Range) => Promise<Position | undefined>
+  readonly #alone = new Exclusive()
+  /** Position after the last matching record before `#lookedTo`. */
+  #end: Position | undefined
+  #lookedTo: Position = 0
+  #seenAtMs = 0
+
+  constructor(machine: StripeMachine, clock: Clock, filter: string, search: (range: Range) => Promise<Position | undefined>) {
+    this.#machine = machine
+    this.#clock = clock
+    this.#filter = filter
+    this.#search = search
+  }
+
+  async get(): Promise<Position | undefined> {
+    if (this.#lookedTo !== this.#machine.end || this.#isDoubtful) await this.#alone.run(() => this.#update())
+    return this.#end !== undefined && this.#end > this.#machine.first ? this.#end : undefined
+  }
+
+  get #isDoubtful(): boolean {
+    return this.#end !== undefined && this.#clock.monotonic() - this.#seenAtMs >= TRUSTED_MS
+  }
+
+  async #update(): Promise<void> {
+    const { end: to, first, tail } = this.#machine
+    const from = Math.max(first, this.#lookedTo)
+    const { end: inTail, clearFrom } = lastMatchInTail(tail, this.#filter, from)
+    const later = inTail ?? (clearFrom > from ? await this.#search({ from, to: clearFrom }) : undefined)
+    if (later !== undefined) this.#found(later)
+    else if (this.#end !== undefined && this.#isDoubtful) this.#found(await this.#lastUpTo(this.#end))
+    this.#lookedTo = to
+  }
+
+  async #lastUpTo(end: Position): Promise<Position | undefined> {
+    const { first } = this.#machine
+    if (end <= first) return undefined
+    return (await this.#search({ from: end - 1, to: end })) ?? (await this.#search({ from: first, to: end - 1 }))
+  }
+
+  #found(end: Position | undefined): void {
+    this.#end = end
+    this.#seenAtMs = this.#clock.monotonic()
+  }
+}
