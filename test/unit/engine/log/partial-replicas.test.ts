@@ -179,3 +179,24 @@ for (const storage of ['rocksdb', 'segment'] as const)
       assert.equal((await cluster.led()).stripe.machine.holdings.get(4)?.holding, 'filling')
     })
   })
+
+test('a trim by any replica holds on all, also on those that are given a snapshot later', async () => {
+  const cluster = new StripeCluster('segment', 1)
+  for (const id of [1, 2, 3]) cluster.begin(id)
+  await write(cluster, 1, 40)
+  const leader = await cluster.led()
+  await cluster.agreed()
+  await passing(cluster, cluster.replica((leader.id % 3) + 1).stripe.trim(61))
+  await passing(cluster, leader.retain(0))
+  assert.ok(leader.stripe.machine.start > 0 && leader.stripe.machine.start <= 61, 'the chunks before the trim have gone')
+  await order(cluster, 'newest')
+  for (const node of [4, 5]) {
+    cluster.begin(node)
+    await passing(cluster, leader.group.changeMembers([{ kind: 'addLearner', node }]))
+  }
+  await cluster.agreed()
+  assert.deepEqual(
+    [...cluster.replicas.values()].map(({ stripe }) => stripe.machine.first),
+    [61, 61, 61, 61, 61],
+  )
+})

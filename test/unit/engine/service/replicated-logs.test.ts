@@ -9,6 +9,7 @@ import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower }
 import type { RpcClient } from '#contract/client/rpc'
 import { ReplicaCounts } from '#engine'
 import { batchOf, EngineNode, NotingSink, type SampleRecord, settled } from '../engine-node.ts'
+import { partitionOf } from './partition/partition-node.ts'
 
 /** Of a node with one stripe of each type. */
 const FIRST = 3
@@ -17,6 +18,7 @@ const FIRST = 3
 class FakeDirectory implements LogDirectory {
   logs: CataloguedLog[] = []
   nextId = FIRST
+  knowsPartitions = true
   failure: PlatformError | undefined
   follower: LogFollower | undefined
 
@@ -58,7 +60,7 @@ const startNode = (
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
       directory,
       replicas,
-      knowsPartitions: () => true,
+      knowsPartitions: () => directory.knowsPartitions,
     },
   })
 
@@ -203,4 +205,42 @@ test('topics with another number of replicas share stripes of their own, which e
 test('messages in memory belong to their node, whatever the number of replicas', async () => {
   const node = await startNode(new FakeDirectory(), {}, new ReplicaCounts(5, []))
   assert.equal(node.engine.logOf('memory', 'a'), 1)
+})
+
+test('a partition is led first by the node that makes it, has the replicas that were asked for, and goes on all nodes', async () => {
+  const directory = new FakeDirectory()
+  const { engine } = await startNode(directory, { independentLogsMax: 1 })
+  const logs = [
+    await engine.partitions.create(partitionOf('orders', 0), undefined),
+    await engine.partitions.create(partitionOf('orders', 1), 1),
+  ]
+  assert.deepEqual(
+    directory.logs.map(({ replication }) => replication?.voters),
+    [[1, 2, 3], [1]],
+  )
+  assert.deepEqual(
+    logs.map((log) => engine.partitions.replicasOf(log)),
+    [3, 1],
+  )
+  assert.equal(engine.logOf('segment', 'orders', 'independent'), PROVISIONAL_LOGS, 'partitions take none of the logs for single topics')
+  await engine.partitions.remove(partitionOf('orders', 0))
+  assert.deepEqual([directory.logs.some(({ id }) => id === logs[0]), engine.partitions.find(partitionOf('orders', 0))], [false, undefined])
+})
+
+test('no partition is made while a member does not know partitions', async () => {
+  const directory = new FakeDirectory()
+  directory.knowsPartitions = false
+  const { engine } = await startNode(directory)
+  await assert.rejects(engine.partitions.create(partitionOf('orders', 0), 3), { code: ERROR_CODES.notReady, message: /upgrade the nodes/ })
+  assert.deepEqual(directory.logs, [])
+})
+
+test('a node that cannot learn which logs there are says so within seconds', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  await node.engine.partitions.catchUp([0])
+  directory.upToDate = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'meta has no leader'))
+  const refused = assert.rejects(node.engine.partitions.catchUp([0]), { code: ERROR_CODES.notReady })
+  for (let turn = 0; turn < 10; turn++) await node.clock.pass(500)
+  await refused
 })

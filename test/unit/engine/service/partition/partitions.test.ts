@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+// Partitions among the other logs of a node: who finds them, what removes them, and what is kept of them.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { LogId } from '#contract/client/engine-client'
+import type { PartitionKeeping } from '#contract/client/partition-client'
+import { EngineNode } from '../../engine-node.ts'
+import { partitionOf, pass, produce, trim } from './partition-node.ts'
+
+const SEGMENT = 2
+const ROUND_MS = 60_000
+const COMPACTION = { lagMinMs: 10 * ROUND_MS, tombstoneMs: 0, dirtyRatioMin: 1 }
+
+const create = (node: EngineNode, topic: string, index = 0): Promise<LogId> =>
+  node.engine.partitions.create(partitionOf(topic, index), undefined)
+
+async function fill(node: EngineNode, log: LogId, batches: number): Promise<void> {
+  for (let at = 0; at < batches; at++) {
+    await produce(node, log, { count: 10, bytes: 100 })
+    await node.flush()
+  }
+}
+
+test('a partition is made once, however many ask, and is found again after a restart', async () => {
+  const node = await EngineNode.start()
+  assert.equal(node.engine.partitions.find(partitionOf('orders', 1)), undefined)
+  const [log, again] = await Promise.all([create(node, 'orders', 1), create(node, 'orders', 1)])
+  assert.deepEqual([again, await create(node, 'orders', 1)], [log, log])
+  await produce(node, log, { count: 3 })
+  const { engine } = await node.restart()
+  const partition = partitionOf('orders', 1)
+  assert.deepEqual(engine.describe(log), { id: log, storage: 'segment', model: 'independent', topic: 'orders', partition })
+  assert.deepEqual([engine.partitions.find(partition), engine.extent(log)], [log, { first: 0, end: 3 }])
+  assert.deepEqual(engine.partitions.placeOf(log), { leader: 1, replicas: [1] })
+  assert.equal(engine.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a topic that is made anew has other logs')
+})
+
+test('a partition that could not be made is refused with a code to retry, and the next call makes it', async () => {
+  const node = await EngineNode.start()
+  node.meta.catalogue.failure = { error: new PlatformError(ERROR_CODES.notLeader, 'no leader'), isDone: false }
+  await assert.rejects(create(node, 'orders'), { code: ERROR_CODES.notReady })
+  node.meta.catalogue.failure = undefined
+  await produce(node, await create(node, 'orders'))
+})
+
+test('partitions do not count against the logs of single topics, and no MQTT message is routed into one', async () => {
+  const node = await EngineNode.start({ independentLogsMax: 1 })
+  const partitions = [await create(node, 'orders', 0), await create(node, 'orders', 1)]
+  const own = node.engine.logOf('segment', 'orders', 'independent')
+  assert.deepEqual([partitions.includes(own), node.engine.describe(own)?.model], [false, 'independent'])
+  assert.equal(node.engine.logOf('segment', 'other', 'independent'), SEGMENT)
+  assert.equal(node.engine.describe(await create(node, 'orders', 2))?.partition?.index, 2)
+})
+
+test('subscribers and the list of topics meet all partitions of a topic, and none of another', async () => {
+  const node = await EngineNode.start()
+  const logs = [await create(node, 'orders', 0), await create(node, 'orders', 1)]
+  const other = await create(node, 'other')
+  for (const log of [...logs, other]) await produce(node, log)
+  const concerned = async (filter: string) => (await node.engine.register(filter)).map(({ log }) => log).filter((log) => log > SEGMENT)
+  assert.deepEqual([await concerned('orders'), await concerned('orders/#'), await concerned('+')], [logs, logs, [...logs, other]])
+  const { topics } = await node.engine.topics.topicPage(undefined, 10, 'orders')
+  assert.deepEqual(
+    topics.map(({ log }) => log.partition?.index),
+    [0, 1],
+  )
+})
+
+test('deleting the stored messages of a topic leaves its partitions alone, and says so when there is nothing else', async () => {
+  const node = await EngineNode.start()
+  const log = await create(node, 'orders')
+  await produce(node, log, { count: 2 })
+  await node.write(SEGMENT, [{ topic: 'orders' }])
+  await node.flush()
+  assert.equal(await node.engine.topics.deleteTopic('orders'), true)
+  await assert.rejects(node.engine.topics.deleteTopic('orders'), { code: ERROR_CODES.conflict })
+  assert.deepEqual([await node.readAll(SEGMENT, ['orders']), node.engine.extent(log)], [[], { first: 0, end: 2 }])
+})
+
+test('the follower hears of records in stored logs, and of a partition that is removed', async () => {
+  const node = await EngineNode.start()
+  const heard: string[] = []
+  node.engine.partitions.follow((log) => heard.push(`${log} ${node.engine.extent(log).end} ${node.engine.describe(log)?.storage}`))
+  const log = await create(node, 'orders')
+  await produce(node, log, { count: 4 })
+  for (const stripe of [0, 1]) await node.write(stripe, [{ topic: 'a' }])
+  await node.engine.partitions.remove(partitionOf('orders', 0))
+  await node.engine.partitions.remove(partitionOf('orders', 0))
+  assert.deepEqual(heard, [`${log} 4 segment`, '0 1 rocksdb', `${log} 4 undefined`])
+  assert.deepEqual([node.meta.catalogue.logs, node.groups.has(log), (await node.engine.register('orders')).length], [[], false, 3])
+})
+
+test('each partition is kept by its own limits, and those of the node and of topics do not apply', async () => {
+  const tight = { maxAgeMs: 1, maxBytes: 1 }
+  const node = await EngineNode.start({ retention: { ...tight, intervalMs: ROUND_MS, topics: [{ filter: '#', ...tight }] } })
+  const keepings = new Map<string, PartitionKeeping>([
+    ['all', { maxAgeMs: 0, maxBytes: 0 }],
+    ['young', { maxAgeMs: 1.5 * ROUND_MS, maxBytes: 0 }],
+    ['small', { maxAgeMs: 0, maxBytes: 4_000 }],
+  ])
+  node.engine.partitions.keepBy(({ topic }) => keepings.get(topic))
+  const logs: LogId[] = []
+  for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
+  for (const log of logs) await fill(node, log, 10)
+  const firsts = () => logs.map((log) => node.engine.extent(log).first)
+  await pass(node, ROUND_MS)
+  assert.deepEqual(firsts(), [0, 0, 0, 70])
+  await pass(node, ROUND_MS)
+  assert.deepEqual(firsts(), [0, 0, 100, 70])
+  keepings.set('all', { maxAgeMs: 0, maxBytes: 2_000 })
+  await pass(node, ROUND_MS)
+  assert.deepEqual(firsts(), [0, 90, 100, 70], 'a partition at rest follows a change of its limits')
+  const { pairsRead } = node.kv
+  await pass(node, ROUND_MS)
+  assert.equal(node.kv.pairsRead, pairsRead, 'partitions at rest cost no read')
+})
+
+test('a trim may lie inside a packed record, holds at once and over a restart, and retention takes what is before it', async () => {
+  const node = await EngineNode.start({ tailBytes: 0 })
+  const log = await create(node, 'orders')
+  await fill(node, log, 5)
+  await assert.rejects(node.engine.partitions.trim(log, 51), { code: ERROR_CODES.offsetOutOfRange })
+  await trim(node, log, 25)
+  await trim(node, log, 5)
+  const seen = async ({ engine }: EngineNode) => {
+    const { from, batches } = await engine.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20, asStored: true })
+    return [engine.extent(log).first, await engine.positionAt(log, 0), from, batches.reduce((sum, batch) => sum + batch.recordCount, 0)]
+  }
+  assert.deepEqual(await seen(node), [25, 25, 25, 30])
+  assert.deepEqual(await seen(await node.restart()), [25, 25, 25, 30], 'from the entries')
+  await pass(node, ROUND_MS)
+  assert.equal(node.group(log).compactedTo, 3, 'the entries of two records have gone, and the one that began the term')
+  assert.deepEqual(await seen(node), [25, 25, 25, 30])
+  assert.deepEqual(await seen(await node.restart()), [25, 25, 25, 30], 'from the store')
+})
+
+test('for want of room the oldest partition with limits loses messages; one that keeps everything, or is compacted, never does', async () => {
+  const sizeBytes = 1 << 20
+  let freeBytes = sizeBytes
+  const disk = { space: async () => ({ freeBytes, sizeBytes }) }
+  const node = await EngineNode.start({ room: { disk, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} } })
+  const limited = { maxAgeMs: 100 * ROUND_MS, maxBytes: 0 }
+  const keepings = new Map<string, PartitionKeeping>([
+    ['all', { maxAgeMs: 0, maxBytes: 0 }],
+    ['compacted', { ...limited, compaction: COMPACTION }],
+    ['older', limited],
+    ['newer', limited],
+  ])
+  node.engine.partitions.keepBy(({ topic }) => keepings.get(topic))
+  node.engine.followClaims(async () => {})
+  const logs: LogId[] = []
+  for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
+  for (const log of logs) await fill(node, log, 120)
+  freeBytes = sizeBytes / 5
+  await pass(node, 1_000)
+  const [unknown, all, compacted, older, newer] = logs.map((log) => node.engine.extent(log).first) as [
+    number,
+    number,
+    number,
+    number,
+    number,
+  ]
+  assert.deepEqual([unknown, all, compacted], [0, 0, 0])
+  assert.ok(older > 0 && (newer === 0 || older === 1200), `the oldest go first: ${older} and ${newer}`)
+  assert.match(node.engine.warnings().join(), /oldest messages are removed/)
+})
