@@ -50,11 +50,68 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
 
   // Consumer groups.
   initialRebalanceDelay: duration({
-    default: '3s',
+    default: '500ms',
     min: '0s',
     max: '1m',
     reload: true,
     text: 'How long a consumer group that was empty waits for further members before it assigns partitions.',
+  }),
+  sessionTimeoutMin: duration({
+    default: '1s',
+    min: '10ms',
+    max: '1h',
+    reload: true,
+    text: 'Shortest session timeout that a member of a classic group may ask for.',
+  }),
+  sessionTimeoutMax: duration({
+    default: '30m',
+    min: '1s',
+    max: '1d',
+    reload: true,
+    text: 'Longest session timeout that a member of a classic group may ask for.',
+  }),
+  consumerSessionTimeout: duration({
+    default: '45s',
+    min: '1s',
+    max: '1h',
+    reload: true,
+    text: 'With group.protocol=consumer: a member that is silent for so long is removed from its group.',
+  }),
+  consumerHeartbeatInterval: duration({
+    default: '2s',
+    min: '50ms',
+    max: '1m',
+    reload: true,
+    text: 'With group.protocol=consumer: pause between the heartbeats of a member; a third of the session timeout if that is less.',
+  }),
+  offsetsRetention: duration({
+    default: '7d',
+    min: '1m',
+    max: '3650d',
+    reload: true,
+    text: 'How long committed offsets are kept after their group has lost its last member, or has ceased to read their topic.',
+  }),
+  groupsMax: integer({
+    default: 10_000,
+    min: 1,
+    max: 100_000,
+    reload: true,
+    text: 'A node that coordinates so many consumer groups creates no more.',
+  }),
+  groupMembersMax: integer({ default: 2000, min: 1, max: 10_000, reload: true, text: 'Members of one consumer group.' }),
+  groupBytesMax: size({
+    default: '4MiB',
+    min: '64KiB',
+    max: '64MiB',
+    reload: true,
+    text: 'Subscriptions and assignments of all members of one consumer group.',
+  }),
+  groupsMemoryMax: size({
+    default: '256MiB',
+    min: '1MiB',
+    max: '16GiB',
+    reload: true,
+    text: 'Members and committed offsets of all consumer groups that a node coordinates. Above it none are added.',
   }),
 
   topic: tables(

@@ -7,6 +7,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { LiveBrokers } from './cluster/live-brokers.ts'
 import { KafkaListener } from './connection/kafka-listener.ts'
 import type { KafkaContext } from './context.ts'
+import { composeGroups } from './group/compose-groups.ts'
 import type { Service } from './service.ts'
 import { topicServices } from './topic/request/topic-services.ts'
 import { topicSideOf } from './topic/topic-side.ts'
@@ -34,11 +35,12 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
   const brokers = new LiveBrokers(context)
   const topics = new Topics(context)
   const topicSide = topicSideOf(context, topics, brokers)
+  const groups = composeGroups(context, topics, brokers)
 
-  const services: Service[] = [...topicServices(topicSide)]
+  const services: Service[] = [...topicServices(topicSide), ...groups.services]
 
   return {
-    components: [settings, topics, brokers, new KafkaListener(context, brokers, services)],
+    components: [settings, topics, brokers, ...groups.components, new KafkaListener(context, brokers, services)],
     routes: [],
     setTopics: (rows) => topics.setMqttTopics(rows),
   }

@@ -19,6 +19,9 @@ const IDEMPOTENT_WRITE = 1 << 12
 /** Of every client that is let in. Whether it may create a topic depends on the name, and brokers are not changed through this protocol. */
 export const CLUSTER_OPERATIONS = CREATE | DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE
 
+/** Of a consumer group that the client may use. */
+export const GROUP_OPERATIONS = READ | DELETE | DESCRIBE
+
 /** Of a topic that the client sees. */
 export function topicOperations(rights: Rights, { name, filter }: KafkaTopic): number {
   const seeing = DESCRIBE | DESCRIBE_CONFIGS | (rights.mayRead(name, filter) ? READ : 0)

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts the parts of consumer groups together.
+import type { Component } from '#base/component'
+import type { Brokers } from '../cluster/brokers.ts'
+import { servesKafka } from '../cluster/live-brokers.ts'
+import type { KafkaContext } from '../context.ts'
+import type { Service } from '../service.ts'
+import type { KafkaTopics } from '../topic/topic.ts'
+import { Coordinator } from './coordinator.ts'
+import { adminServices } from './service/admin-services.ts'
+import { classicServices } from './service/classic-services.ts'
+import { consumerHeartbeatService } from './service/consumer-heartbeat.ts'
+import { findCoordinatorService } from './service/find-coordinator.ts'
+import type { GroupSide } from './service/group-side.ts'
+import { offsetCommitService } from './service/offset-commit.ts'
+import { offsetServices } from './service/offset-services.ts'
+
+export interface GroupParts {
+  /** To be started after topics and brokers, and before the listener. */
+  readonly components: readonly Component[]
+  readonly services: readonly Service[]
+}
+
+export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers): GroupParts {
+  if (!servesKafka(context)) return { components: [], services: [] }
+  const { ports } = context
+  const rebalances = ports.metrics.counter(
+    'robustmq_kafka_group_rebalances_total',
+    'Rebalances of the consumer groups that this node coordinates.',
+  )
+  const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
+  const coordinator = new Coordinator(context, brokers, topics, rebalances)
+  return { components: [coordinator], services: groupServices({ ports, coordinator, brokers, topics, commits }) }
+}
+
+export const groupServices = (side: GroupSide): readonly Service[] => [
+  findCoordinatorService(side),
+  ...classicServices(side),
+  consumerHeartbeatService(side),
+  offsetCommitService(side),
+  ...offsetServices(side),
+  ...adminServices(side),
+]

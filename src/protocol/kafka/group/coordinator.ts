@@ -1,0 +1,253 @@
+// SPDX-License-Identifier: Apache-2.0
+// The groups that this node coordinates: those for which the live brokers pick it. Takes them up, gives them up, and lets their offsets expire.
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import { isPlatformError, messageOf, type PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Counter } from '#base/port/metrics'
+import { Rounds } from '#base/rounds'
+import { inTurns } from '#base/turns'
+import type { Brokers } from '../cluster/brokers.ts'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import type { KafkaContext } from '../context.ts'
+import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import { type GroupHost, HeldGroup } from './held-group.ts'
+import { GROUP_ID_BYTES_MAX } from './store/group-keys.ts'
+import { GroupStore } from './store/group-store.ts'
+
+export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kv' | 'standing'> & {
+  readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
+}
+
+/** 'create': a group that does not exist is made. */
+export type Access = 'find' | 'create'
+
+const SWEEP_PAUSE_MS = 5_000
+const EXPIRY_PAUSE_MS = 60_000
+/** A group without members and offsets is still listed for so long. */
+const UNUSED_MS_MAX = 600_000
+const TAKEN_AT_ONCE = 64
+
+export class Coordinator implements Component {
+  readonly name = 'kafka groups'
+  readonly #context: CoordinatorContext
+  readonly #brokers: Brokers
+  readonly #topics: KafkaTopics
+  readonly #store: GroupStore
+  readonly #host: GroupHost
+  readonly #held = new Map<string, HeldGroup>()
+  /** Groups that are being read or erased. Whoever wants one of them waits for that. */
+  readonly #busy = new Map<string, Promise<KafkaError>>()
+  /** Said once in the log, and left alone until a client asks for them. */
+  readonly #unreadable = new Set<string>()
+  readonly #sweeps: Rounds
+  readonly #expiries: Rounds
+  readonly #catalogue: { version: number; byName: KafkaTopics['byName'] }
+  #bytes = 0
+  #haveBrokersChanged = false
+  #isRunning = false
+
+  constructor(context: CoordinatorContext, brokers: Brokers, topics: KafkaTopics, rebalances: Counter) {
+    const { ports, kv } = context
+    this.#context = context
+    this.#brokers = brokers
+    this.#topics = topics
+    this.#store = new GroupStore(ports.clock, kv, brokers.self)
+    this.#sweeps = new Rounds(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep())
+    this.#expiries = new Rounds(ports.clock, EXPIRY_PAUSE_MS, () =>
+      inTurns(ports.clock, this.#held.values(), (group) => this.#expire(group)),
+    )
+    this.#catalogue = { version: 0, byName: (name) => topics.byName(name) }
+    this.#host = {
+      ports,
+      catalogue: this.#catalogue,
+      settings: () => this.settings,
+      room: () => this.room,
+      grown: (bytes) => {
+        this.#bytes += bytes
+      },
+      rebalanced: (count) => rebalances.add(count),
+      failed: (group, error) => this.#fail(group, error),
+    }
+  }
+
+  get settings(): Config['kafka'] {
+    return this.#context.config().kafka
+  }
+
+  /** Bytes by which the groups of this node may still grow. */
+  get room(): number {
+    return this.settings.groupsMemoryMax - this.#bytes
+  }
+
+  /** Changes when topics come, grow or go. */
+  get topicsVersion(): number {
+    return this.#catalogue.version
+  }
+
+  get groups(): ReadonlyMap<string, HeldGroup> {
+    return this.#held
+  }
+
+  /** A node that is cut off from the metadata coordinates nothing, and does not know who does. */
+  get isAvailable(): boolean {
+    return this.#isRunning && this.#context.standing?.hasMetadata !== false
+  }
+
+  async start(): Promise<void> {
+    this.#isRunning = true
+    this.#brokers.follow(() => {
+      this.#haveBrokersChanged = true
+      this.#giveUpForeign()
+    })
+    this.#context.standing?.follow({ fenced: () => {}, cutOff: () => this.#giveUpForeign() })
+    this.#topics.follow((removed) => this.#onTopics(removed))
+    this.#sweeps.start()
+    this.#expiries.start()
+  }
+
+  async stop(): Promise<void> {
+    const saves = [...this.#held.values()].map((group) => group.saved())
+    this.#isRunning = false
+    this.#sweeps.stop()
+    this.#expiries.stop()
+    this.#giveUpForeign()
+    await Promise.all([...saves, ...this.#busy.values()])
+    await this.#store.idle()
+  }
+
+  /** The group, if this node has it in memory and is its coordinator. */
+  held(groupId: string): HeldGroup | undefined {
+    return this.#coordinates(groupId) ? this.#held.get(groupId) : undefined
+  }
+
+  /** Calls `found` with the group, at once if it is in memory, and while this node holds it. `refused` gets groupIdNotFound when there is none. */
+  use<T>(groupId: string, access: Access, found: (group: HeldGroup) => T | Promise<T>, refused: (error: KafkaError) => T): T | Promise<T> {
+    const held = this.held(groupId)
+    if (held !== undefined) return found(held)
+    return this.takeUp(groupId, access).then((error) => {
+      const group = this.held(groupId)
+      return group === undefined ? refused(error === KAFKA_ERROR.none ? KAFKA_ERROR.notCoordinator : error) : found(group)
+    })
+  }
+
+  /** Brings the group into memory; resolves with why that was not done, or 0. */
+  async takeUp(groupId: string, access: Access): Promise<KafkaError> {
+    if (Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX) return KAFKA_ERROR.invalidGroupId
+    for (let busy = this.#busy.get(groupId); busy !== undefined; busy = this.#busy.get(groupId)) {
+      const error = await busy
+      if (error === KAFKA_ERROR.notCoordinator) return error
+    }
+    if (!this.#coordinates(groupId)) return KAFKA_ERROR.notCoordinator
+    return this.#held.has(groupId) ? KAFKA_ERROR.none : await this.#occupy(groupId, this.#load(groupId, access))
+  }
+
+  /** Brings all stored groups of this node into memory. False when some may be missing. */
+  async takeUpAll(consistency: 'linearizable' | 'stale' = 'linearizable'): Promise<boolean> {
+    const claims = this.isAvailable ? await this.#store.claims(consistency).catch(ignoreFailure) : undefined
+    if (claims === undefined) return false
+    // Another node has had the group for a moment, without this one noticing.
+    for (const group of this.#held.values()) if ((claims.get(group.id) ?? 0) > group.claimRevision) this.#giveUp(group)
+    const missing = [...claims.keys()].filter((id) => !this.#held.has(id) && !this.#unreadable.has(id) && this.#coordinates(id))
+    while (missing.length > 0) {
+      const errors = await Promise.all(missing.splice(0, TAKEN_AT_ONCE).map((id) => this.takeUp(id, 'find')))
+      if (errors.includes(KAFKA_ERROR.notCoordinator)) return false
+    }
+    return true
+  }
+
+  /** Deletes a group that this node holds, with its offsets. */
+  async delete(group: HeldGroup): Promise<KafkaError> {
+    if (group.members.size > 0) return KAFKA_ERROR.nonEmptyGroup
+    this.#giveUp(group)
+    return await this.#occupy(
+      group.id,
+      group.erase().then((isDone) => (isDone ? KAFKA_ERROR.none : KAFKA_ERROR.notCoordinator)),
+    )
+  }
+
+  #coordinates(groupId: string): boolean {
+    return this.isAvailable && this.#brokers.pick(groupId) === this.#brokers.self
+  }
+
+  #occupy(groupId: string, work: Promise<KafkaError>): Promise<KafkaError> {
+    const busy = work.finally(() => this.#busy.delete(groupId))
+    this.#busy.set(groupId, busy)
+    return busy
+  }
+
+  async #load(groupId: string, access: Access): Promise<KafkaError> {
+    const isFull = this.#held.size + this.#busy.size >= this.settings.groupsMax
+    try {
+      // A coordinator that lags behind the last one would take partitions of new topics away from the members.
+      const [taken] = await Promise.all([this.#store.take(groupId, access === 'create' && !isFull), this.#topics.upToDate()])
+      if (taken === undefined) return access === 'create' ? KAFKA_ERROR.policyViolation : KAFKA_ERROR.groupIdNotFound
+      if (!this.#coordinates(groupId)) return KAFKA_ERROR.notCoordinator
+      this.#held.set(groupId, new HeldGroup(this.#host, groupId, taken))
+      return KAFKA_ERROR.none
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      if (error.code !== ERROR_CODES.dataVersion && error.code !== ERROR_CODES.dataDamaged) return KAFKA_ERROR.notCoordinator
+      if (!this.#unreadable.has(groupId))
+        this.#context.ports.logger.log('error', 'a stored consumer group cannot be read', { group: groupId, error: messageOf(error) })
+      this.#unreadable.add(groupId)
+      return KAFKA_ERROR.coordinatorNotAvailable
+    }
+  }
+
+  #giveUp(group: HeldGroup): void {
+    if (this.#held.get(group.id) !== group) return
+    this.#held.delete(group.id)
+    group.giveUp()
+  }
+
+  #giveUpForeign(): void {
+    for (const group of this.#held.values()) if (!this.#coordinates(group.id)) this.#giveUp(group)
+  }
+
+  #fail(group: HeldGroup, error: PlatformError): void {
+    if (this.#held.get(group.id) !== group) return
+    const level = error.code === ERROR_CODES.fenced ? 'debug' : 'warn'
+    this.#context.ports.logger.log(level, 'a consumer group is given up, and read anew when it is needed', {
+      group: group.id,
+      error: messageOf(error),
+    })
+    this.#giveUp(group)
+  }
+
+  /** Groups whose clients do not come are taken up too: their sessions end, their offsets expire, their lag is shown. Not while nodes come and go. */
+  async #sweep(): Promise<void> {
+    const isSettled = !this.#haveBrokersChanged
+    this.#haveBrokersChanged = false
+    this.#giveUpForeign()
+    if (isSettled) await this.takeUpAll('stale')
+  }
+
+  #onTopics(removed: readonly KafkaTopic[]): void {
+    this.#catalogue.version++
+    if (removed.length === 0) return
+    const gone = new Set(removed.map(({ id }) => id))
+    void inTurns(this.#context.ports.clock, this.#held.values(), (group) => {
+      for (const id of group.offsets.topics.keys()) if (gone.has(id)) group.step(() => group.offsets.deleteOfTopic(id))
+    })
+  }
+
+  /** An offset goes when it is older than the retention, and the group has been empty for as long or no member subscribes to its topic. */
+  #expire(group: HeldGroup): void {
+    const { members, offsets } = group
+    const nowMs = this.#context.ports.clock.realtime()
+    const beforeMs = nowMs - this.settings.offsetsRetention
+    if (members.size === 0 && offsets.topics.size === 0 && nowMs - group.usedAtMs >= UNUSED_MS_MAX) void this.delete(group)
+    const old = [...offsets.topics].filter(([, partitions]) =>
+      [...partitions.values()].some(({ committedAtMs }) => committedAtMs < beforeMs),
+    )
+    const subscribed = old.length > 0 && group.emptySinceMs < beforeMs ? members.subscribedTopics() : undefined
+    if (subscribed === undefined) return
+    for (const [id] of old) if (!subscribed.has(this.#topics.byId(id)?.name ?? '')) group.step(() => offsets.deleteOfTopic(id, beforeMs))
+  }
+}
+
+function ignoreFailure(error: unknown): undefined {
+  if (!isPlatformError(error)) throw error
+  return undefined
+}

@@ -1,0 +1,416 @@
+// SPDX-License-Identifier: Apache-2.0
+// A group of the classic protocol: the members join, one of them assigns, and each fetches its share. Protocols, metadata and assignments are opaque.
+//
+//   Empty -> PreparingRebalance (until all have joined) -> CompletingRebalance (until the leader has assigned) -> Stable
+//
+// A member that comes, goes or changes leads back to PreparingRebalance. Every `reply` is called exactly once, at once or by a later step.
+import { must } from '#base/assert'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import {
+  bytesOfOffer,
+  type ClassicMember,
+  classicMember,
+  electProtocol,
+  type Join,
+  type JoinAnswer,
+  joinRefusal,
+  type MemberOffer,
+  NO_BYTES,
+  offersSameProtocols,
+  refuseWaiting,
+  type Sync,
+  type SyncAnswer,
+  syncRefusal,
+} from './classic-member.ts'
+import { CONSUMER_PROTOCOL_TYPE, decodeSubscription } from './consumer-protocol.ts'
+import { type GroupLimits, type GroupState, MEMBER_BYTES, type Membership, type Sender } from './membership.ts'
+
+export interface JoinRules extends GroupLimits {
+  /** A group that was empty waits so long after each new member for another one. */
+  readonly initialDelayMs: number
+}
+
+/** What the next coordinator needs to go on. */
+export interface ClassicSnapshot {
+  readonly type: 'classic'
+  readonly state: GroupState
+  readonly generation: number
+  readonly protocolType: string
+  readonly protocolName: string | null
+  readonly leader: string
+  readonly members: readonly Pick<ClassicMember, 'id' | 'offer' | 'assignment'>[]
+}
+
+const NEVER = Number.POSITIVE_INFINITY
+/** An id that was handed out, with its place in the table. */
+const PROMISED_BYTES = 2 * MEMBER_BYTES
+
+export class ClassicGroup implements Membership {
+  readonly type = 'classic'
+  state: GroupState = 'Empty'
+  protocolType = ''
+  protocolName: string | null = null
+  generation: number
+  changes = 0
+  dueMs = NEVER
+  #leader = ''
+  readonly #members = new Map<string, ClassicMember>()
+  readonly #byInstance = new Map<string, ClassicMember>()
+  /** Ids that clients were told and have not come back with, and until when they may. They hold up no rebalance. */
+  readonly #promised = new Map<string, number>()
+  #memberBytes = 0
+  /** Until when the members have to join, or to ask for their assignment. */
+  #phaseEndsMs = NEVER
+  /** Set while a group that was empty waits for further members. */
+  #gathersUntilMs: number | undefined
+
+  constructor(generation = 0) {
+    this.generation = generation
+  }
+
+  /** Every member gets a whole session timeout to find this coordinator. */
+  static restore(snapshot: ClassicSnapshot, nowMs: number): ClassicGroup {
+    const group = new ClassicGroup(snapshot.generation)
+    group.protocolType = snapshot.protocolType
+    if (snapshot.members.length === 0) return group
+    group.state = snapshot.state
+    group.protocolName = snapshot.protocolName
+    group.#leader = snapshot.leader
+    const owesSync = snapshot.state === 'CompletingRebalance'
+    for (const { id, offer, assignment } of snapshot.members)
+      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync })
+    if (snapshot.state !== 'Stable') group.#beginPhase(nowMs)
+    return group
+  }
+
+  get size(): number {
+    return this.#members.size
+  }
+
+  get bytes(): number {
+    return this.#memberBytes + this.#promised.size * PROMISED_BYTES
+  }
+
+  get members(): readonly Readonly<ClassicMember>[] {
+    return [...this.#members.values()]
+  }
+
+  /** Without new members: they have nothing to lose, and some do not know their id yet. */
+  snapshot(): ClassicSnapshot {
+    const { type, state, generation, protocolType, protocolName } = this
+    return {
+      type,
+      state,
+      generation,
+      protocolType,
+      protocolName,
+      leader: this.#leader,
+      members: this.members.filter(({ isNew }) => !isNew),
+    }
+  }
+
+  join(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+    const { memberId, offer } = join
+    const known = memberId === '' && offer.instanceId !== null ? this.#byInstance.get(offer.instanceId) : this.#members.get(memberId)
+    const error = this.#checkJoin(join, known, rules)
+    if (error !== KAFKA_ERROR.none) reply(joinRefusal(error, memberId))
+    else if (known === undefined) this.#joinNew(join, rules, nowMs, reply)
+    else if (memberId === '') this.#replaceStatic(known, join, nowMs, reply)
+    else this.#rejoin(known, join, nowMs, reply)
+    this.#completeJoin(nowMs)
+  }
+
+  /** The connection of a waiting JoinGroup has ended. A new member is forgotten: it would be given partitions that nobody reads. */
+  withdraw(reply: (answer: JoinAnswer) => void, nowMs: number): void {
+    const member = this.members.find(({ joining }) => joining === reply)
+    if (member?.isNew === true) this.leave({ memberId: member.id, instanceId: null }, nowMs)
+  }
+
+  sync(sync: Sync, limits: GroupLimits, nowMs: number, reply: (answer: SyncAnswer) => void): void {
+    const error = this.#checkSync(sync, limits)
+    if (error !== KAFKA_ERROR.none) {
+      reply(syncRefusal(error))
+      return
+    }
+    const member = must(this.#members.get(sync.memberId), 'the sender was checked')
+    refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
+    member.owesSync = false
+    member.syncing = reply
+    if (this.state === 'Stable') this.#answerSync(member, nowMs)
+    else if (member.id === this.#leader) this.#assign(sync, nowMs)
+  }
+
+  heartbeat(sender: Sender, nowMs: number): KafkaError {
+    const error = this.#hear(sender, nowMs)
+    return error === KAFKA_ERROR.none && this.state === 'PreparingRebalance' ? KAFKA_ERROR.rebalanceInProgress : error
+  }
+
+  /** Tools remove a static member by its instance id alone. */
+  leave({ memberId, instanceId }: Omit<Sender, 'generation'>, nowMs: number): KafkaError {
+    if (this.#promised.delete(memberId)) return KAFKA_ERROR.none
+    const id = memberId === '' && instanceId !== null ? (this.#byInstance.get(instanceId)?.id ?? '') : memberId
+    const error = this.#checkMember(id, instanceId)
+    if (error === KAFKA_ERROR.none) this.#expel([must(this.#members.get(id), 'the member was checked')], nowMs)
+    return error
+  }
+
+  /** Members commit while a rebalance is prepared: that is when they hand their partitions over. */
+  checkCommit(sender: Sender, nowMs: number): KafkaError {
+    if (sender.generation < 0 && this.state === 'Empty') return KAFKA_ERROR.none
+    const error = this.#hear(sender, nowMs)
+    return error === KAFKA_ERROR.none && this.state === 'CompletingRebalance' ? KAFKA_ERROR.rebalanceInProgress : error
+  }
+
+  tick(nowMs: number): readonly string[] {
+    for (const [id, untilMs] of this.#promised) if (untilMs <= nowMs) this.#promised.delete(id)
+    const isPhaseOver = this.#phaseEndsMs <= nowMs
+    const late = this.members.filter(
+      (member) => (isPhaseOver && this.#holdsUp(member)) || (!isWaiting(member) && member.expiresMs <= nowMs),
+    )
+    if (isPhaseOver && this.state !== 'PreparingRebalance') this.#phaseEndsMs = NEVER
+    if (late.length > 0) this.#expel(late, nowMs)
+    else this.#completeJoin(nowMs)
+    this.dueMs = Math.min(this.#phaseEndsMs, this.#gathersUntilMs ?? NEVER)
+    for (const untilMs of this.#promised.values()) this.#wakeAt(untilMs)
+    for (const member of this.#members.values()) if (!isWaiting(member)) this.#wakeAt(member.expiresMs)
+    return late.map(({ id }) => id)
+  }
+
+  subscribedTopics(): ReadonlySet<string> | undefined {
+    const names = new Set<string>()
+    for (const { offer } of this.#members.values()) {
+      const topics = this.#topicsOf(offer)
+      if (topics === undefined) return undefined
+      for (const name of topics) names.add(name)
+    }
+    return names
+  }
+
+  abandon(): void {
+    for (const member of this.#members.values()) refuseWaiting(member, KAFKA_ERROR.notCoordinator)
+  }
+
+  #checkJoin({ memberId, protocolType, offer }: Join, known: ClassicMember | undefined, limits: GroupLimits): KafkaError {
+    const others = this.members.filter((member) => member !== known)
+    const isSpoken = [...offer.protocols.keys()].some((name) => others.every((other) => other.offer.protocols.has(name)))
+    if (!isSpoken || protocolType === '' || (this.size > 0 && protocolType !== this.protocolType))
+      return KAFKA_ERROR.inconsistentGroupProtocol
+    const isPromised = offer.instanceId === null && this.#promised.has(memberId)
+    const error = memberId === '' || isPromised ? KAFKA_ERROR.none : this.#checkMember(memberId, offer.instanceId)
+    if (error !== KAFKA_ERROR.none) return error
+    const growth = bytesOfOffer(offer) - (known === undefined ? 0 : bytesOfOffer(known.offer))
+    const isFull = known === undefined && (this.size >= limits.membersMax || (!isPromised && this.#promised.size >= limits.membersMax))
+    return isFull || (growth > 0 && this.bytes + growth > limits.bytesMax) ? KAFKA_ERROR.groupMaxSizeReached : KAFKA_ERROR.none
+  }
+
+  #checkSync(sync: Sync, limits: GroupLimits): KafkaError {
+    const error = this.#checkSender(sync)
+    if (error !== KAFKA_ERROR.none) return error
+    if ((sync.protocolType ?? this.protocolType) !== this.protocolType || (sync.protocolName ?? this.protocolName) !== this.protocolName)
+      return KAFKA_ERROR.inconsistentGroupProtocol
+    if (this.state === 'PreparingRebalance') return KAFKA_ERROR.rebalanceInProgress
+    const growth = this.state === 'Stable' ? 0 : sync.assignments.reduce((sum, { assignment }) => sum + assignment.length, 0)
+    return growth > 0 && this.bytes + growth > limits.bytesMax ? KAFKA_ERROR.groupMaxSizeReached : KAFKA_ERROR.none
+  }
+
+  #checkMember(memberId: string, instanceId: string | null): KafkaError {
+    const member = instanceId === null ? this.#members.get(memberId) : this.#byInstance.get(instanceId)
+    if (member === undefined) return KAFKA_ERROR.unknownMemberId
+    return member.id === memberId ? KAFKA_ERROR.none : KAFKA_ERROR.fencedInstanceId
+  }
+
+  #checkSender({ memberId, instanceId, generation }: Sender): KafkaError {
+    const error = this.#checkMember(memberId, instanceId)
+    return error === KAFKA_ERROR.none && generation !== this.generation ? KAFKA_ERROR.illegalGeneration : error
+  }
+
+  /** A request of the current generation renews the session of its sender. */
+  #hear(sender: Sender, nowMs: number): KafkaError {
+    const error = this.#checkSender(sender)
+    if (error === KAFKA_ERROR.none) this.#renew(must(this.#members.get(sender.memberId), 'the sender was checked'), nowMs)
+    return error
+  }
+
+  #joinNew(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+    const { memberId, freshId, offer } = join
+    if (memberId === '' && join.learnsIdFirst && offer.instanceId === null) {
+      this.#promised.set(freshId, nowMs + offer.sessionTimeoutMs)
+      this.#wakeAt(nowMs + offer.sessionTimeoutMs)
+      reply(joinRefusal(KAFKA_ERROR.memberIdRequired, freshId))
+      return
+    }
+    this.#promised.delete(memberId)
+    const gathers = this.state === 'Empty' || this.#gathersUntilMs !== undefined
+    this.protocolType = join.protocolType
+    this.#add({ ...classicMember(memberId === '' ? freshId : memberId, offer, nowMs), joining: reply })
+    this.#prepare(nowMs)
+    if (!gathers) return
+    this.#gathersUntilMs = Math.min(nowMs + rules.initialDelayMs, this.#phaseEndsMs)
+    this.#wakeAt(this.#gathersUntilMs)
+  }
+
+  /** A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. */
+  #rejoin(member: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && member.id !== this.#leader)
+    if (isAnswered && offersSameProtocols(member.offer, join.offer)) {
+      this.#renew(member, nowMs)
+      reply(this.#joinAnswer(member))
+      return
+    }
+    refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
+    this.#memberBytes -= bytesOfOffer(member.offer)
+    member.offer = { ...join.offer, instanceId: member.offer.instanceId }
+    this.#memberBytes += bytesOfOffer(member.offer)
+    member.joining = reply
+    this.#prepare(nowMs)
+  }
+
+  /** A static member has restarted. It gets a new id, which fences its former self, and keeps its assignment if it asks for the same topics. */
+  #replaceStatic(former: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+    const member = { ...classicMember(join.freshId, join.offer, nowMs), assignment: former.assignment, isNew: former.isNew }
+    const leader = this.#leader
+    this.#remove(former, KAFKA_ERROR.fencedInstanceId)
+    this.#add(member)
+    if (leader === former.id) this.#leader = member.id
+    const [before, after] = [former, member].map(({ offer }) => this.#topicsOf(offer)?.toSorted().join())
+    if (this.state !== 'Stable' || before !== after || this.#elect() !== this.protocolName) {
+      member.joining = reply
+      this.#prepare(nowMs)
+      return
+    }
+    // An assignment would not be handed out now. A leader that can't be told to skip it is told that another member leads.
+    const answer = this.#joinAnswer(member)
+    reply(join.canSkipAssignment ? { ...answer, skipsAssignment: this.#leader === member.id } : { ...answer, leader, members: [] })
+  }
+
+  #prepare(nowMs: number): void {
+    if (this.state === 'PreparingRebalance') return
+    this.state = 'PreparingRebalance'
+    for (const member of this.#members.values()) {
+      if (member.syncing === undefined) continue
+      refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
+      this.#renew(member, nowMs)
+    }
+    this.#beginPhase(nowMs)
+  }
+
+  /** Begins the next generation, if it is time. A static member that is late stays in it until its session ends. */
+  #completeJoin(nowMs: number): void {
+    if (this.state !== 'PreparingRebalance' || (this.size > 0 && nowMs < (this.#gathersUntilMs ?? 0))) return
+    this.#gathersUntilMs = undefined
+    const joined = this.members.filter(({ joining }) => joining !== undefined)
+    if (joined.length < this.size && nowMs < this.#phaseEndsMs) return
+    if (joined.length === 0 && this.size > 0) {
+      this.#beginPhase(nowMs)
+      return
+    }
+    this.generation++
+    this.changes++
+    this.protocolName = this.#elect() ?? null
+    this.state = this.size === 0 ? 'Empty' : 'CompletingRebalance'
+    if (!joined.some(({ id }) => id === this.#leader)) this.#leader = joined[0]?.id ?? ''
+    this.#beginPhase(nowMs)
+    for (const member of this.#members.values()) {
+      this.#setAssignment(member, NO_BYTES)
+      member.isNew = false
+      member.owesSync = member.joining !== undefined
+      if (member.joining === undefined) continue
+      member.joining(this.#joinAnswer(member))
+      member.joining = undefined
+      this.#renew(member, nowMs)
+    }
+  }
+
+  #assign({ assignments }: Sync, nowMs: number): void {
+    for (const { memberId, assignment } of assignments) {
+      const member = this.#members.get(memberId)
+      if (member !== undefined) this.#setAssignment(member, Buffer.from(assignment))
+    }
+    this.state = 'Stable'
+    this.changes++
+    for (const member of this.#members.values()) if (member.syncing !== undefined) this.#answerSync(member, nowMs)
+  }
+
+  #answerSync(member: ClassicMember, nowMs: number): void {
+    const { protocolType, protocolName } = this
+    member.syncing?.({ error: KAFKA_ERROR.none, protocolType, protocolName, assignment: member.assignment })
+    member.syncing = undefined
+    this.#renew(member, nowMs)
+  }
+
+  #joinAnswer({ id }: ClassicMember): JoinAnswer {
+    const { generation, protocolType, protocolName } = this
+    const members = (id === this.#leader ? this.members : []).map(({ id: memberId, offer }) => ({
+      memberId,
+      instanceId: offer.instanceId,
+      metadata: offer.protocols.get(protocolName ?? '') ?? NO_BYTES,
+    }))
+    return {
+      error: KAFKA_ERROR.none,
+      memberId: id,
+      generation,
+      protocolType,
+      protocolName,
+      leader: this.#leader,
+      skipsAssignment: false,
+      members,
+    }
+  }
+
+  #holdsUp(member: ClassicMember): boolean {
+    return this.state === 'PreparingRebalance' ? member.joining === undefined && member.offer.instanceId === null : member.owesSync
+  }
+
+  #expel(members: readonly ClassicMember[], nowMs: number): void {
+    for (const member of members) this.#remove(member, KAFKA_ERROR.unknownMemberId)
+    this.#prepare(nowMs)
+    this.#completeJoin(nowMs)
+  }
+
+  #add(member: ClassicMember): void {
+    this.#members.set(member.id, member)
+    if (member.offer.instanceId !== null) this.#byInstance.set(member.offer.instanceId, member)
+    this.#memberBytes += bytesOfOffer(member.offer) + member.assignment.length
+    this.#wakeAt(member.expiresMs)
+  }
+
+  #remove(member: ClassicMember, error: KafkaError): void {
+    refuseWaiting(member, error)
+    this.#members.delete(member.id)
+    if (member.offer.instanceId !== null) this.#byInstance.delete(member.offer.instanceId)
+    this.#memberBytes -= bytesOfOffer(member.offer) + member.assignment.length
+    this.changes++
+  }
+
+  #setAssignment(member: ClassicMember, assignment: Buffer): void {
+    this.#memberBytes += assignment.length - member.assignment.length
+    member.assignment = assignment
+  }
+
+  #elect(): string | undefined {
+    return electProtocol(this.members.map(({ offer }) => offer))
+  }
+
+  #topicsOf({ protocols }: MemberOffer): readonly string[] | undefined {
+    if (this.protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined
+    return decodeSubscription(protocols.get(this.protocolName ?? '') ?? protocols.values().next().value ?? NO_BYTES)
+  }
+
+  /** A phase may take as long as the most patient member allows. */
+  #beginPhase(nowMs: number): void {
+    const timeoutMs = this.members.reduce((longest, { offer }) => Math.max(longest, offer.rebalanceTimeoutMs), 0)
+    this.#phaseEndsMs = this.size === 0 ? NEVER : nowMs + timeoutMs
+    this.#wakeAt(this.#phaseEndsMs)
+  }
+
+  #renew(member: ClassicMember, nowMs: number): void {
+    member.expiresMs = nowMs + member.offer.sessionTimeoutMs
+    this.#wakeAt(member.expiresMs)
+  }
+
+  #wakeAt(timeMs: number): void {
+    this.dueMs = Math.min(this.dueMs, timeMs)
+  }
+}
+
+const isWaiting = ({ joining, syncing }: ClassicMember): boolean => joining !== undefined || syncing !== undefined

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+// A member of a classic group, what it asks and is answered, and how the members agree on a protocol.
+import type { KafkaError } from '../../codec/kafka-error.ts'
+import { MEMBER_BYTES, type Sender } from './membership.ts'
+
+export const NO_BYTES = Buffer.alloc(0)
+
+/** What a member says of itself with each JoinGroup. */
+export interface MemberOffer {
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly host: string
+  readonly sessionTimeoutMs: number
+  readonly rebalanceTimeoutMs: number
+  /** Metadata by the name of the protocol, the preferred one first. */
+  readonly protocols: ReadonlyMap<string, Buffer>
+}
+
+export interface Join {
+  /** Empty when the client has none. */
+  readonly memberId: string
+  /** The id that a client without one gets. */
+  readonly freshId: string
+  readonly protocolType: string
+  readonly offer: MemberOffer
+  /** From version 4 on a client is told its id first and comes again, so that a join that it repeats makes no second member. */
+  readonly learnsIdFirst: boolean
+  /** From version 9 on a leader can be told that the assignment stands. */
+  readonly canSkipAssignment: boolean
+}
+
+export interface JoinAnswer {
+  readonly error: KafkaError
+  readonly memberId: string
+  readonly generation: number
+  readonly protocolType: string | null
+  readonly protocolName: string | null
+  readonly leader: string
+  readonly skipsAssignment: boolean
+  /** For the leader only. */
+  readonly members: readonly { readonly memberId: string; readonly instanceId: string | null; readonly metadata: Buffer }[]
+}
+
+export interface Sync extends Sender {
+  readonly protocolType: string | null
+  readonly protocolName: string | null
+  readonly assignments: readonly { readonly memberId: string; readonly assignment: Buffer }[]
+}
+
+export interface SyncAnswer {
+  readonly error: KafkaError
+  readonly protocolType: string | null
+  readonly protocolName: string | null
+  readonly assignment: Buffer
+}
+
+export interface ClassicMember {
+  readonly id: string
+  offer: MemberOffer
+  assignment: Buffer
+  /** It has not been in any generation yet. */
+  isNew: boolean
+  /** It has not asked for its assignment of this generation yet. */
+  owesSync: boolean
+  /** Does not count while a request of the member waits. */
+  expiresMs: number
+  joining: ((answer: JoinAnswer) => void) | undefined
+  syncing: ((answer: SyncAnswer) => void) | undefined
+}
+
+export const classicMember = (id: string, offer: MemberOffer, nowMs: number): ClassicMember => ({
+  id,
+  offer,
+  assignment: NO_BYTES,
+  isNew: true,
+  owesSync: false,
+  expiresMs: nowMs + offer.sessionTimeoutMs,
+  joining: undefined,
+  syncing: undefined,
+})
+
+export const joinRefusal = (error: KafkaError, memberId: string): JoinAnswer => ({
+  error,
+  memberId,
+  generation: -1,
+  protocolType: null,
+  protocolName: null,
+  leader: '',
+  skipsAssignment: false,
+  members: [],
+})
+
+export const syncRefusal = (error: KafkaError): SyncAnswer => ({ error, protocolType: null, protocolName: null, assignment: NO_BYTES })
+
+/** Ends the requests of the member that wait. */
+export function refuseWaiting(member: ClassicMember, error: KafkaError): void {
+  member.joining?.(joinRefusal(error, member.id))
+  member.syncing?.(syncRefusal(error))
+  member.joining = member.syncing = undefined
+}
+
+export function bytesOfOffer({ instanceId, clientId, protocols }: MemberOffer): number {
+  let bytes = MEMBER_BYTES + 2 * (clientId.length + (instanceId?.length ?? 0))
+  for (const [name, metadata] of protocols) bytes += name.length + metadata.length
+  return bytes
+}
+
+export function offersSameProtocols(one: MemberOffer, other: MemberOffer): boolean {
+  const others = [...other.protocols]
+  return (
+    one.protocols.size === others.length &&
+    [...one.protocols].every(([name, metadata], at) => others[at]?.[0] === name && others[at][1].equals(metadata))
+  )
+}
+
+/** Each member votes for the first of its protocols that all speak. Undefined when they have none in common. */
+export function electProtocol(offers: readonly MemberOffer[]): string | undefined {
+  const common = [...(offers[0]?.protocols.keys() ?? [])].filter((name) => offers.every(({ protocols }) => protocols.has(name)))
+  const votes = new Map(common.map((name) => [name, 0]))
+  for (const { protocols } of offers) {
+    const choice = [...protocols.keys()].find((name) => votes.has(name))
+    if (choice !== undefined) votes.set(choice, (votes.get(choice) ?? 0) + 1)
+  }
+  return [...votes].sort((one, other) => other[1] - one[1])[0]?.[0]
+}

@@ -1,0 +1,296 @@
+// SPDX-License-Identifier: Apache-2.0
+// A group of the consumer protocol (KIP-848). The coordinator assigns, and each member is led to its target by the answers to its heartbeats.
+//
+// A change of members, subscriptions or topics raises the epoch of the group and gives each member a target. A member first gives up what is not in its
+// target. When it has confirmed that, it enters the epoch, and gets each partition of its target as soon as no other member holds it.
+import { must } from '#base/assert'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.ts'
+import {
+  bytesOfProfile,
+  type ConsumerHeartbeat,
+  type ConsumerMember,
+  consumerMember,
+  EPOCH,
+  type HeartbeatAnswer,
+  type HeartbeatRules,
+  isSameList,
+  type Matches,
+  type MemberProfile,
+  profileAfter,
+  subscribesAlike,
+  type TopicCatalogue,
+} from './consumer-member.ts'
+import { CONSUMER_PROTOCOL_TYPE } from './consumer-protocol.ts'
+import type { GroupState, Membership, Sender } from './membership.ts'
+import { isSameSet, NO_PARTITIONS, type PartitionSet, without } from './partition-set.ts'
+
+/** What the next coordinator needs to go on. */
+export interface ConsumerSnapshot {
+  readonly type: 'consumer'
+  readonly generation: number
+  readonly members: readonly Omit<ConsumerMember, 'expiresMs' | 'revokesUntilMs'>[]
+  readonly matches: readonly Omit<Matches, 'version'>[]
+  /** Of the subscribed topics by their ids, when the targets were made. */
+  readonly partitionCounts: readonly (readonly [string, number])[]
+}
+
+const NEVER = Number.POSITIVE_INFINITY
+const NO_VERSION = -1
+
+export class ConsumerGroup implements Membership {
+  readonly type = 'consumer'
+  readonly protocolType = CONSUMER_PROTOCOL_TYPE
+  /** The epoch of the group, and of the targets: they are made in the step that raises it. */
+  generation: number
+  bytes = 0
+  changes = 0
+  dueMs = NEVER
+  readonly #catalogue: TopicCatalogue
+  readonly #members = new Map<string, ConsumerMember>()
+  /** The partitions that some member has as `assigned` or `revoking`. None is handed out while it is here. */
+  readonly #held = new Set<string>()
+  /** By regular expression. */
+  readonly #matches = new Map<string, Matches>()
+  #partitionCounts: ReadonlyMap<string, number> = new Map()
+  /** Of the catalogue with which `#partitionCounts` was last compared. */
+  #catalogueVersion = NO_VERSION
+
+  constructor(catalogue: TopicCatalogue, generation = 0) {
+    this.#catalogue = catalogue
+    this.generation = generation
+  }
+
+  /** Every member gets a whole session timeout to find this coordinator. */
+  static restore(catalogue: TopicCatalogue, snapshot: ConsumerSnapshot, sessionTimeoutMs: number, nowMs: number): ConsumerGroup {
+    const group = new ConsumerGroup(catalogue, snapshot.generation)
+    for (const stored of snapshot.members) {
+      const revokesUntilMs = nowMs + Math.max(sessionTimeoutMs, stored.profile.rebalanceTimeoutMs)
+      group.#add({ ...stored, expiresMs: nowMs + sessionTimeoutMs, revokesUntilMs })
+      group.dueMs = nowMs + sessionTimeoutMs
+    }
+    for (const matches of snapshot.matches) group.#matches.set(matches.regex, { ...matches, version: NO_VERSION })
+    group.#partitionCounts = new Map(snapshot.partitionCounts)
+    return group
+  }
+
+  get size(): number {
+    return this.#members.size
+  }
+
+  get members(): readonly Readonly<ConsumerMember>[] {
+    return [...this.#members.values()]
+  }
+
+  get state(): GroupState {
+    if (this.size === 0) return 'Empty'
+    return this.members.every((member) => member.epoch === EPOCH.away || this.#hasArrived(member)) ? 'Stable' : 'Reconciling'
+  }
+
+  /** The one that most members ask for. */
+  get assignor(): string {
+    const votes = new Map<string, number>()
+    for (const { profile } of this.#members.values())
+      if (profile.assignor !== null) votes.set(profile.assignor, (votes.get(profile.assignor) ?? 0) + 1)
+    return [...votes].sort((one, other) => other[1] - one[1])[0]?.[0] ?? DEFAULT_ASSIGNOR
+  }
+
+  snapshot(): ConsumerSnapshot {
+    const { type, generation, members } = this
+    return { type, generation, members, matches: [...this.#matches.values()], partitionCounts: [...this.#partitionCounts] }
+  }
+
+  /** The regular expression whose topics the next heartbeat of this member has to bring; `regex` is that of the heartbeat. Matching takes too long for a step. */
+  regexToMatch(memberId: string, regex: string | null): string | undefined {
+    const inForce = regex ?? this.#members.get(memberId)?.profile.regex ?? ''
+    return inForce === '' || this.#matches.get(inForce)?.version === this.#catalogue.version ? undefined : inForce
+  }
+
+  heartbeat(heartbeat: ConsumerHeartbeat, rules: HeartbeatRules, nowMs: number): HeartbeatAnswer {
+    const { memberId, instanceId, epoch, owned } = heartbeat
+    const isJoining = epoch === EPOCH.joining
+    const namesake = instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
+    const known = namesake ?? this.#members.get(memberId)
+    const error = isJoining ? this.#checkJoin(memberId, known, rules) : checkHeartbeat(heartbeat, known)
+    if (error !== KAFKA_ERROR.none) return withoutAssignment(error, 0)
+    if (known !== undefined && epoch < 0) return this.#leave(known, epoch, nowMs + rules.sessionTimeoutMs)
+
+    const profile = profileAfter(heartbeat, isJoining ? undefined : known?.profile)
+    const growth = bytesOfProfile(profile) - (known === undefined ? 0 : bytesOfProfile(known.profile))
+    if (growth > 0 && this.bytes + growth > rules.bytesMax) return withoutAssignment(KAFKA_ERROR.groupMaxSizeReached, 0)
+    const isSubscribedAnew = known === undefined || !subscribesAlike(known.profile, profile)
+    const member = known === undefined || isJoining ? this.#admit(memberId, profile, known) : this.#update(known, profile)
+    member.expiresMs = nowMs + rules.sessionTimeoutMs
+    const matchesOthers = heartbeat.matched !== undefined && this.#takeMatches(heartbeat.matched)
+    if (isSubscribedAnew) this.changes++
+    if (isSubscribedAnew || matchesOthers || this.#haveTopicsChanged()) this.#retarget()
+
+    const before = member.assigned
+    this.#reconcile(member, owned, nowMs)
+    this.dueMs = Math.min(this.dueMs, deadlineOf(member))
+    // A client that may have missed an answer says everything again.
+    const saysAll = heartbeat.topicNames !== null && owned !== null
+    const isKnown = !saysAll && epoch === member.epoch && member.assigned === before && member.revoking.size === 0
+    const assignment = isKnown && (owned === null || isSameSet(owned, before)) ? undefined : member.assigned
+    return { error, epoch: member.epoch, assignment, isWaiting: member.revoking.size === 0 && !this.#hasArrived(member) }
+  }
+
+  checkCommit({ memberId, generation }: Sender): KafkaError {
+    if (generation < 0 && this.size === 0) return KAFKA_ERROR.none
+    const member = this.#members.get(memberId)
+    if (member === undefined) return KAFKA_ERROR.unknownMemberId
+    return generation >= member.commitEpochMin && generation <= member.epoch ? KAFKA_ERROR.none : KAFKA_ERROR.staleMemberEpoch
+  }
+
+  tick(nowMs: number): readonly string[] {
+    const late = this.members.filter((member) => deadlineOf(member) <= nowMs)
+    for (const member of late) this.#remove(member)
+    if (late.length > 0) this.#retarget()
+    this.dueMs = this.members.reduce((first, member) => Math.min(first, deadlineOf(member)), NEVER)
+    return late.map(({ id }) => id)
+  }
+
+  subscribedTopics(): ReadonlySet<string> {
+    const names = new Set<string>()
+    for (const { profile } of this.#members.values()) for (const name of this.topicNamesOf(profile)) names.add(name)
+    return names
+  }
+
+  /** Those that it names, and those that its regular expression matches. */
+  topicNamesOf({ topicNames, regex }: MemberProfile): readonly string[] {
+    return regex === null ? topicNames : [...new Set([...topicNames, ...(this.#matches.get(regex)?.names ?? [])])]
+  }
+
+  /** No request waits in such a group. */
+  abandon(): void {}
+
+  #checkJoin(memberId: string, known: ConsumerMember | undefined, rules: HeartbeatRules): KafkaError {
+    if (known === undefined) return this.size < rules.membersMax ? KAFKA_ERROR.none : KAFKA_ERROR.groupMaxSizeReached
+    const succeeds = known.epoch === EPOCH.away && !this.#members.has(memberId)
+    return known.id === memberId || succeeds ? KAFKA_ERROR.none : KAFKA_ERROR.unreleasedInstanceId
+  }
+
+  /** A member that joins holds nothing. It inherits the target of its former self. */
+  #admit(id: string, profile: MemberProfile, former: ConsumerMember | undefined): ConsumerMember {
+    if (former !== undefined) this.#remove(former)
+    const member = { ...consumerMember(id, profile), target: former?.target ?? NO_PARTITIONS }
+    this.#add(member)
+    return member
+  }
+
+  #update(member: ConsumerMember, profile: MemberProfile): ConsumerMember {
+    this.bytes += bytesOfProfile(profile) - bytesOfProfile(member.profile)
+    member.profile = profile
+    return member
+  }
+
+  #leave(member: ConsumerMember, epoch: number, expiresMs: number): HeartbeatAnswer {
+    this.#remove(member)
+    if (epoch === EPOCH.away && member.profile.instanceId !== null)
+      this.#add({ ...consumerMember(member.id, member.profile), epoch, target: member.target, expiresMs })
+    else this.#retarget()
+    return withoutAssignment(KAFKA_ERROR.none, epoch)
+  }
+
+  /** Takes the member one step towards its target. */
+  #reconcile(member: ConsumerMember, owned: PartitionSet | null, nowMs: number): void {
+    const hasRevoked = member.revoking.size > 0
+    if (hasRevoked) {
+      if (owned === null || [...member.revoking].some((key) => owned.has(key))) return
+      for (const key of member.revoking) this.#held.delete(key)
+      member.revoking = NO_PARTITIONS
+      member.commitEpochMin = member.epoch
+      this.changes++
+    }
+    if (this.#hasArrived(member)) return
+    const surplus = without(member.assigned, member.target)
+    if (surplus.size > 0) {
+      member.assigned = without(member.assigned, surplus)
+      member.revoking = surplus
+      member.revokesUntilMs = nowMs + member.profile.rebalanceTimeoutMs
+      this.changes++
+      return
+    }
+    if (member.epoch !== this.generation) {
+      if (hasRevoked || member.epoch === EPOCH.joining) member.commitEpochMin = this.generation
+      member.previousEpoch = member.epoch
+      member.epoch = this.generation
+      this.changes++
+    }
+    const free = without(member.target, this.#held)
+    if (free.size === 0) return
+    for (const key of free) this.#held.add(key)
+    member.assigned = new Set([...member.assigned, ...free])
+    this.changes++
+  }
+
+  /** In the epoch of the group a member has nothing but partitions of its target. */
+  #hasArrived({ epoch, assigned, target }: ConsumerMember): boolean {
+    return epoch === this.generation && assigned.size === target.size
+  }
+
+  /** Whether the expression matches other topics than before. */
+  #takeMatches(matches: Matches): boolean {
+    const before = this.#matches.get(matches.regex)
+    if (before !== undefined && before.version > matches.version) return false
+    this.#matches.set(matches.regex, matches)
+    return !isSameList(before?.names ?? [], matches.names)
+  }
+
+  #haveTopicsChanged(): boolean {
+    if (this.#catalogueVersion === this.#catalogue.version) return false
+    const counts = this.#countPartitions()
+    return counts.size !== this.#partitionCounts.size || [...counts].some(([id, count]) => this.#partitionCounts.get(id) !== count)
+  }
+
+  #countPartitions(): ReadonlyMap<string, number> {
+    this.#catalogueVersion = this.#catalogue.version
+    const topics = [...this.subscribedTopics()].flatMap((name) => this.#catalogue.byName(name) ?? [])
+    return new Map(topics.map(({ id, partitionCount }) => [id, partitionCount]))
+  }
+
+  #retarget(): void {
+    const members = [...this.#members.values()]
+    const expressions = new Set(members.map(({ profile }) => profile.regex))
+    for (const regex of this.#matches.keys()) if (!expressions.has(regex)) this.#matches.delete(regex)
+    this.#partitionCounts = this.#countPartitions()
+    const subscribers = members.map(({ id, profile, target }) => ({
+      name: profile.instanceId ?? id,
+      topicIds: this.topicNamesOf(profile).flatMap((name) => this.#catalogue.byName(name)?.id ?? []),
+      target,
+    }))
+    const targets = must(ASSIGNORS.get(this.assignor), 'members ask for known assignors')(subscribers, this.#partitionCounts)
+    for (const [at, member] of members.entries()) member.target = must(targets[at], 'each subscriber has a target')
+    this.generation++
+    this.changes++
+  }
+
+  #add(member: ConsumerMember): void {
+    this.#members.set(member.id, member)
+    for (const key of [...member.assigned, ...member.revoking]) this.#held.add(key)
+    this.bytes += member.id.length + bytesOfProfile(member.profile)
+  }
+
+  #remove(member: ConsumerMember): void {
+    this.#members.delete(member.id)
+    for (const key of [...member.assigned, ...member.revoking]) this.#held.delete(key)
+    this.bytes -= member.id.length + bytesOfProfile(member.profile)
+    this.changes++
+  }
+}
+
+/** Of a heartbeat that is no join. `known`: the member with its instance id, or else with its member id. */
+function checkHeartbeat({ memberId, epoch, owned }: ConsumerHeartbeat, known: ConsumerMember | undefined): KafkaError {
+  if (known === undefined) return KAFKA_ERROR.unknownMemberId
+  // Tools remove a static member by its instance id alone.
+  if (known.id !== memberId) return memberId === '' && epoch === EPOCH.leaving ? KAFKA_ERROR.none : KAFKA_ERROR.fencedInstanceId
+  if (epoch < 0 || epoch === known.epoch) return KAFKA_ERROR.none
+  const hasMissedAnswer =
+    epoch === known.previousEpoch && owned !== null && without(without(owned, known.assigned), known.revoking).size === 0
+  return hasMissedAnswer ? KAFKA_ERROR.none : KAFKA_ERROR.fencedMemberEpoch
+}
+
+const deadlineOf = ({ expiresMs, revoking, revokesUntilMs }: ConsumerMember): number =>
+  revoking.size === 0 ? expiresMs : Math.min(expiresMs, revokesUntilMs)
+
+const withoutAssignment = (error: KafkaError, epoch: number): HeartbeatAnswer => ({ error, epoch, assignment: undefined, isWaiting: false })

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Sets of partitions of several topics. A partition is named by the id of its topic with its number behind.
+
+export type PartitionSet = ReadonlySet<string>
+
+/** As requests and stored groups list them. */
+export interface PartitionsOfTopic {
+  readonly topicId: string
+  readonly partitions: readonly number[]
+}
+
+export const NO_PARTITIONS: PartitionSet = new Set()
+const TOPIC_ID_LENGTH = 32
+
+export const partitionKey = (topicId: string, partition: number): string => topicId + partition
+
+export const topicIdOf = (key: string): string => key.slice(0, TOPIC_ID_LENGTH)
+
+export const partitionSetOf = (topics: readonly PartitionsOfTopic[]): PartitionSet =>
+  new Set(topics.flatMap(({ topicId, partitions }) => partitions.map((partition) => partitionKey(topicId, partition))))
+
+export function listPartitions(set: PartitionSet): readonly PartitionsOfTopic[] {
+  const topics = new Map<string, number[]>()
+  for (const key of set) {
+    const topicId = topicIdOf(key)
+    const partitions = topics.get(topicId) ?? []
+    topics.set(topicId, partitions)
+    partitions.push(Number(key.slice(TOPIC_ID_LENGTH)))
+  }
+  return [...topics].map(([topicId, partitions]) => ({ topicId, partitions: partitions.sort((one, other) => one - other) }))
+}
+
+export const without = (set: PartitionSet, other: PartitionSet): PartitionSet => new Set([...set].filter((key) => !other.has(key)))
+
+export const isSameSet = (set: PartitionSet, other: PartitionSet): boolean => set.size === other.size && without(set, other).size === 0

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// The consumer groups of the whole cluster as an operator sees them, from any node. Every value can go between nodes as JSON.
+import type { GroupState, GroupType, TopicPartitions } from './core/membership.ts'
+
+export interface GroupSummary {
+  readonly name: string
+  readonly state: GroupState
+  readonly type: GroupType
+  /** 'consumer', 'connect', …; empty for a group that only has offsets. */
+  readonly protocolType: string
+  readonly coordinator: number
+  readonly memberCount: number
+  /** Those for which it has committed offsets, sorted. */
+  readonly topics: readonly string[]
+  /** Positions between its offsets and the ends of their partitions, summed. Of a view that is more than the number of its messages. */
+  readonly lag: number
+}
+
+export interface GroupPage {
+  /** By name. */
+  readonly groups: readonly GroupSummary[]
+  /** Name behind which the next page begins; undefined on the last one. */
+  readonly next: string | undefined
+  /** Groups on all pages. */
+  readonly total: number
+  /** Nodes that did not answer: the groups that they coordinate are not here. */
+  readonly missing: readonly number[]
+}
+
+export interface GroupMember {
+  readonly memberId: string
+  readonly instanceId: string | undefined
+  readonly clientId: string
+  readonly address: string
+  /** Empty while a classic group rebalances, and for members that are no consumers. */
+  readonly assignment: readonly TopicPartitions[]
+}
+
+/** A partition that has a committed offset, or is assigned to a member. */
+export interface GroupOffset {
+  readonly topic: string
+  readonly partition: number
+  /** Undefined when nothing is committed; then `lag` and `committedAtMs` are too. */
+  readonly offset: number | undefined
+  readonly committedAtMs: number | undefined
+  readonly end: number
+  readonly lag: number | undefined
+  readonly memberId: string | undefined
+}
+
+export interface GroupDescription extends GroupSummary {
+  readonly generation: number
+  /** Empty while there is none. */
+  readonly assignor: string
+  readonly members: readonly GroupMember[]
+  /** By topic and partition. */
+  readonly offsets: readonly GroupOffset[]
+}
+
+/** An offset outside of what a partition has is moved to its nearest end. `timeMs`: the first message that is not older. */
+export type ResetTarget = 'earliest' | 'latest' | { readonly offset: number } | { readonly timeMs: number }
+
+export interface OffsetReset {
+  /** Undefined: all topics for which the group has offsets. */
+  readonly topic?: string | undefined
+  /** Of `topic`; undefined for all. */
+  readonly partitions?: readonly number[] | undefined
+  readonly to: ResetTarget
+}
+
+/** Calls about one group reject with notFound when there is none, and with a code that may be retried while it changes its coordinator. */
+export interface GroupDirectory {
+  /** `topic`: only the groups that have offsets of it. */
+  page(after: string | undefined, limit: number, topic?: string): Promise<GroupPage>
+  describe(name: string): Promise<GroupDescription>
+  /** Creates the group if a topic is named. Resolves with the offsets that were set. Rejects with conflict while the group has members, with notFound for an unknown topic or partition. */
+  resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]>
+  /** With its offsets. Rejects with conflict while the group has members. */
+  delete(name: string): Promise<void>
+}

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+// A group that this node coordinates: runs its timers, and stores what its steps have changed.
+//
+// Steps change the memory at once, and their answers wait for `saved`. When a write fails the group is given up with all that was not stored, and is read
+// anew under a new claim. So nothing is ever undone, and a write whose outcome is unknown cannot land behind a later one.
+import type { Config } from '#base/config/schema'
+import { errorOf, isPlatformError, type PlatformError } from '#base/error'
+import type { Timer } from '#base/port/clock'
+import type { Ports } from '#base/port/ports'
+import { ClassicGroup } from './core/classic-group.ts'
+import { ConsumerGroup } from './core/consumer-group.ts'
+import type { TopicCatalogue } from './core/consumer-member.ts'
+import type { GroupLimits } from './core/membership.ts'
+import { OffsetTable } from './core/offset-table.ts'
+import type { GroupRecord, TakenGroup } from './store/group-store.ts'
+
+/** The coordinator, as its groups see it. */
+export interface GroupHost {
+  readonly ports: Pick<Ports, 'clock' | 'logger' | 'crash'>
+  readonly catalogue: TopicCatalogue
+  settings(): Config['kafka']
+  /** Bytes by which all groups together may still grow. */
+  room(): number
+  grown(bytes: number): void
+  rebalanced(count: number): void
+  failed(group: HeldGroup, error: PlatformError): void
+}
+
+/** Members are stored as a whole. After a large group was, its next write waits as if the store took so many bytes in a millisecond. */
+const MEMBER_BYTES_PER_MS = 4096
+const UNPACED_BYTES_MAX = 64 * 1024
+const SAVED = Promise.resolve(true)
+
+export class HeldGroup {
+  readonly id: string
+  readonly offsets: OffsetTable
+  readonly #host: GroupHost
+  readonly #record: GroupRecord
+  #members: ClassicGroup | ConsumerGroup
+  #emptySinceMs: number
+  /** Time of day of the last step. */
+  #usedAtMs: number
+  /** What `#members` said after the last step. */
+  #seen = { changes: 0, generation: 0, bytes: 0 }
+  #haveMembersChanged = false
+  /** The last write that was begun or waits to begin. */
+  #saved = SAVED
+  #isSaveWaiting = false
+  #nextSaveMs = 0
+  #timer: Timer | undefined
+  #timerMs = Number.POSITIVE_INFINITY
+  #isGivenUp = false
+
+  constructor(host: GroupHost, id: string, { record, members, blocks }: TakenGroup) {
+    const { clock } = host.ports
+    this.id = id
+    this.offsets = new OffsetTable(blocks)
+    this.#host = host
+    this.#record = record
+    this.#emptySinceMs = members?.emptySinceMs ?? 0
+    this.#usedAtMs = clock.realtime()
+    const snapshot = members?.snapshot
+    if (snapshot === undefined) this.#members = new ClassicGroup()
+    else if (snapshot.type === 'classic') this.#members = ClassicGroup.restore(snapshot, clock.monotonic())
+    else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, host.settings().consumerSessionTimeout, clock.monotonic())
+    this.#seen.generation = this.#members.generation
+    this.#afterStep()
+  }
+
+  get members(): ClassicGroup | ConsumerGroup {
+    return this.#members
+  }
+
+  get claimRevision(): number {
+    return this.#record.revision
+  }
+
+  /** Time of day; 0 while there are members, and when there never were any. */
+  get emptySinceMs(): number {
+    return this.#emptySinceMs
+  }
+
+  get usedAtMs(): number {
+    return this.#usedAtMs
+  }
+
+  get limits(): GroupLimits {
+    const { groupMembersMax, groupBytesMax } = this.#host.settings()
+    return { membersMax: groupMembersMax, bytesMax: Math.min(groupBytesMax, this.#members.bytes + this.#host.room()) }
+  }
+
+  /** For a client that joins. An empty group changes its protocol; undefined when it has members of the other one. */
+  asClassic(): ClassicGroup | undefined {
+    if (this.#members.type !== 'classic' && this.#members.size === 0) this.#replace(new ClassicGroup(this.#members.generation))
+    return this.#members.type === 'classic' ? this.#members : undefined
+  }
+
+  asConsumer(): ConsumerGroup | undefined {
+    if (this.#members.type !== 'consumer' && this.#members.size === 0)
+      this.#replace(new ConsumerGroup(this.#host.catalogue, this.#members.generation))
+    return this.#members.type === 'consumer' ? this.#members : undefined
+  }
+
+  /** Whatever changes members or offsets runs in here. */
+  step<T>(work: (nowMs: number) => T): T {
+    const { clock } = this.#host.ports
+    const result = work(clock.monotonic())
+    this.#usedAtMs = clock.realtime()
+    if (!this.#isGivenUp) this.#afterStep()
+    return result
+  }
+
+  /** Resolves when all steps so far are stored; with false when the group was given up instead. */
+  saved(): Promise<boolean> {
+    return this.#saved
+  }
+
+  /** As `saved`, and no other node has taken the group up meanwhile: what was read from it before the call was the newest. */
+  async confirmed(): Promise<boolean> {
+    return (await this.#saved) && (await this.#attempt(() => this.#record.confirm()))
+  }
+
+  /** Deletes the stored group, which was given up just before. */
+  async erase(): Promise<boolean> {
+    return (await this.#saved) && (await this.#attempt(() => this.#record.erase()))
+  }
+
+  /** Writes that were asked for are still tried. */
+  giveUp(): void {
+    this.#isGivenUp = true
+    this.#timer?.cancel()
+    this.#members.abandon()
+    this.#host.grown(-this.#seen.bytes)
+  }
+
+  #replace(members: ClassicGroup | ConsumerGroup): void {
+    this.#members = members
+    this.#seen.changes = members.changes
+  }
+
+  #afterStep(): void {
+    const { changes, generation, size, dueMs } = this.#members
+    const bytes = this.#members.bytes + this.offsets.bytes
+    this.#host.grown(bytes - this.#seen.bytes)
+    if (generation !== this.#seen.generation) this.#reportRebalance()
+    if (changes !== this.#seen.changes) {
+      this.#haveMembersChanged = true
+      this.#emptySinceMs = size === 0 ? this.#usedAtMs : 0
+    }
+    this.#seen = { changes, generation, bytes }
+    if (dueMs < this.#timerMs) this.#arm(dueMs)
+    if (this.#isSaveWaiting || !(this.#haveMembersChanged || this.offsets.hasChanges)) return
+    this.#isSaveWaiting = true
+    this.#saved = this.#saved.then((isSaved) => isSaved && this.#attempt(() => this.#save()))
+  }
+
+  #reportRebalance(): void {
+    const { generation, size } = this.#members
+    this.#host.rebalanced(generation - this.#seen.generation)
+    this.#host.ports.logger.log('debug', 'a consumer group has rebalanced', { group: this.id, generation, members: size })
+  }
+
+  #arm(dueMs: number): void {
+    const { clock, logger } = this.#host.ports
+    this.#timer?.cancel()
+    this.#timerMs = dueMs
+    this.#timer = clock.after(Math.max(0, Math.ceil(dueMs - clock.monotonic())), () => {
+      this.#timerMs = Number.POSITIVE_INFINITY
+      const late = this.step((nowMs) => this.#members.tick(nowMs))
+      if (late.length > 0)
+        logger.log('info', 'members of a consumer group were removed: they have not answered in time', {
+          group: this.id,
+          count: late.length,
+          first: late[0],
+        })
+    })
+  }
+
+  async #save(): Promise<void> {
+    const { clock } = this.#host.ports
+    const pauseMs = this.#nextSaveMs - clock.monotonic()
+    if (pauseMs > 0) await new Promise<void>((resolve) => clock.after(pauseMs, resolve))
+    const members = this.#haveMembersChanged ? { snapshot: this.#members.snapshot(), emptySinceMs: this.#emptySinceMs } : undefined
+    this.#haveMembersChanged = this.#isSaveWaiting = false
+    const bytes = await this.#record.save(this.offsets.takeChanges(), members)
+    if (bytes > UNPACED_BYTES_MAX) this.#nextSaveMs = clock.monotonic() + bytes / MEMBER_BYTES_PER_MS
+  }
+
+  async #attempt(call: () => Promise<void>): Promise<boolean> {
+    try {
+      await call()
+      return true
+    } catch (error) {
+      if (isPlatformError(error)) this.#host.failed(this, error)
+      else this.#host.ports.crash(errorOf(error))
+      return false
+    }
+  }
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// The members of a group as tools and operators see them, whatever its protocol.
+import type { KafkaTopics } from '../topic/topic.ts'
+import type { ClassicGroup } from './core/classic-group.ts'
+import { NO_BYTES } from './core/classic-member.ts'
+import type { ConsumerGroup } from './core/consumer-group.ts'
+import { encodeAssignment, encodeSubscription } from './core/consumer-protocol.ts'
+import type { TopicPartitions } from './core/membership.ts'
+import { listPartitions, type PartitionSet } from './core/partition-set.ts'
+
+export interface MemberView {
+  readonly memberId: string
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly host: string
+  /** As a member of a classic group sends and gets them. */
+  readonly metadata: Buffer
+  readonly assignment: Buffer
+}
+
+/** Tools that know only classic groups are shown the others in the same form. A classic group has no metadata and assignments while it rebalances. */
+export function memberViews(topics: KafkaTopics, group: ClassicGroup | ConsumerGroup): readonly MemberView[] {
+  if (group.type === 'consumer') {
+    return group.members.map(({ id, profile, assigned }) => ({
+      memberId: id,
+      instanceId: profile.instanceId,
+      clientId: profile.clientId,
+      host: profile.host,
+      metadata: encodeSubscription(group.topicNamesOf(profile)),
+      assignment: encodeAssignment(namedPartitions(topics, assigned)),
+    }))
+  }
+  const isStable = group.state === 'Stable'
+  return group.members.map(({ id, offer, assignment }) => ({
+    memberId: id,
+    instanceId: offer.instanceId,
+    clientId: offer.clientId,
+    host: offer.host,
+    metadata: (isStable ? offer.protocols.get(group.protocolName ?? '') : undefined) ?? NO_BYTES,
+    assignment: isStable ? assignment : NO_BYTES,
+  }))
+}
+
+/** The name of the assignor in force; empty while there is none. */
+export function assignorOf(group: ClassicGroup | ConsumerGroup): string {
+  if (group.type === 'consumer') return group.assignor
+  return group.state === 'Stable' ? (group.protocolName ?? '') : ''
+}
+
+/** Without topics that are gone. */
+export const namedPartitions = (topics: KafkaTopics, set: PartitionSet): readonly (TopicPartitions & { readonly topicId: string })[] =>
+  listPartitions(set).flatMap(({ topicId, partitions }) => {
+    const name = topics.byId(topicId)?.name
+    return name === undefined ? [] : { topicId, name, partitions }
+  })

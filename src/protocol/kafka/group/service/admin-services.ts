@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+// ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups.
+import type { RequestOf, ResponseOf } from '../../codec/api.ts'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { type Caller, type Service, serve } from '../../service.ts'
+import { GROUP_OPERATIONS, OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
+import type { HeldGroup } from '../held-group.ts'
+import { assignorOf, memberViews, namedPartitions } from '../member-views.ts'
+import { CONSUMER_GROUP_DESCRIBE, DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from '../message/admin-messages.ts'
+import { forEachGroup } from './each-group.ts'
+import type { GroupSide } from './group-side.ts'
+
+type Described = ResponseOf<typeof DESCRIBE_GROUPS>['groups'][number]
+type ConsumersDescribed = ResponseOf<typeof CONSUMER_GROUP_DESCRIBE>['groups'][number]
+
+export const adminServices = (side: GroupSide): readonly Service[] => [
+  serve(LIST_GROUPS, (request, { caller }) => listGroups(side, caller, request)),
+  serve(DESCRIBE_GROUPS, async ({ groupIds, asksOperations }, { caller }) => ({
+    groups: await forEachGroup(side, groupIds, (groupId) => describe(side, caller, groupId, operationsOf(asksOperations))),
+  })),
+  serve(CONSUMER_GROUP_DESCRIBE, async ({ groupIds, asksOperations }, { caller }) => ({
+    groups: await forEachGroup(side, groupIds, (groupId) => describeConsumers(side, caller, groupId, operationsOf(asksOperations))),
+  })),
+  serve(DELETE_GROUPS, async ({ groupIds }, { caller }) => ({
+    results: await forEachGroup(side, groupIds, async (groupId) => ({ groupId, error: await deleteGroup(side, caller, groupId) })),
+  })),
+]
+
+const operationsOf = (isAsked: boolean): number => (isAsked ? GROUP_OPERATIONS : OPERATIONS_OMITTED)
+
+/** The groups of this node only: clients ask every broker. */
+async function listGroups(
+  { coordinator }: GroupSide,
+  { rights }: Caller,
+  request: RequestOf<typeof LIST_GROUPS>,
+): Promise<ResponseOf<typeof LIST_GROUPS>> {
+  if (!(await coordinator.takeUpAll())) return { error: KAFKA_ERROR.coordinatorLoadInProgress, groups: [] }
+  const [isOfStates, isOfTypes] = [filterOf(request.states), filterOf(request.types)]
+  const groups = [...coordinator.groups.values()]
+    .map(({ id, members: { protocolType, state, type } }) => ({ groupId: id, protocolType, state, type }))
+    .filter(({ groupId, state, type }) => isOfStates(state) && isOfTypes(type) && rights.seesGroup(groupId))
+  return { error: KAFKA_ERROR.none, groups }
+}
+
+function filterOf(words: readonly string[]): (word: string) => boolean {
+  const wanted = new Set(words.map((word) => word.toLowerCase()))
+  return (word) => wanted.size === 0 || wanted.has(word.toLowerCase())
+}
+
+function describe(side: GroupSide, { rights }: Caller, groupId: string, operations: number): Described | Promise<Described> {
+  if (!rights.mayUseGroup(groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+  const described = { groupId, error: KAFKA_ERROR.none, operations }
+  return side.coordinator.use<Described>(
+    groupId,
+    'find',
+    ({ members }) => ({
+      ...described,
+      state: members.state === 'Reconciling' ? 'CompletingRebalance' : members.state,
+      protocolType: members.protocolType,
+      protocolName: assignorOf(members),
+      members: memberViews(side.topics, members),
+    }),
+    (error) => (error === KAFKA_ERROR.groupIdNotFound ? { ...described, state: 'Dead' } : { groupId, error }),
+  )
+}
+
+/** A classic group is not found: that makes clients ask with DescribeGroups. */
+function describeConsumers(
+  side: GroupSide,
+  { rights }: Caller,
+  groupId: string,
+  operations: number,
+): ConsumersDescribed | Promise<ConsumersDescribed> {
+  if (!rights.mayUseGroup(groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+  const found = ({ members: group }: HeldGroup): ConsumersDescribed => {
+    if (group.type !== 'consumer') return { groupId, error: KAFKA_ERROR.groupIdNotFound, message: 'it is a group of the classic protocol' }
+    const members = group.members.map(({ id, profile, epoch, assigned, target }) => ({
+      ...profile,
+      memberId: id,
+      epoch,
+      assignment: { topics: namedPartitions(side.topics, assigned) },
+      target: { topics: namedPartitions(side.topics, target) },
+    }))
+    const { state, generation, assignor } = group
+    return { groupId, error: KAFKA_ERROR.none, state, epoch: generation, assignmentEpoch: generation, assignor, members, operations }
+  }
+  return side.coordinator.use(groupId, 'find', found, (error) => ({ groupId, error }))
+}
+
+function deleteGroup({ coordinator }: GroupSide, { rights }: Caller, groupId: string): KafkaError | Promise<KafkaError> {
+  if (!rights.mayUseGroup(groupId)) return KAFKA_ERROR.groupAuthorizationFailed
+  return coordinator.use(
+    groupId,
+    'find',
+    (group) => coordinator.delete(group),
+    (error) => error,
+  )
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+// ConsumerGroupHeartbeat: all that a member of the consumer protocol sends to join, to stay and to leave.
+import { LinearRegex } from '#base/linear-regex'
+import { inTurns } from '#base/turns'
+import type { RequestOf, ResponseOf } from '../../codec/api.ts'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { type Call, type Caller, type Service, serve } from '../../service.ts'
+import { ASSIGNORS } from '../core/assignors.ts'
+import { EPOCH, type Matches } from '../core/consumer-member.ts'
+import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
+import type { HeldGroup } from '../held-group.ts'
+import { CONSUMER_GROUP_HEARTBEAT } from '../message/member-messages.ts'
+import { asMember, explain, type GroupSide, hostOfMember, randomId } from './group-side.ts'
+
+type Request = RequestOf<typeof CONSUMER_GROUP_HEARTBEAT>
+type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>
+
+/** A member that waits for partitions asks again sooner: nobody reads them until it has. */
+const WAITING_INTERVAL_MS = 250
+
+export const consumerHeartbeatService = (side: GroupSide): Service =>
+  serve(CONSUMER_GROUP_HEARTBEAT, (request, call) => {
+    const { groupId, epoch } = request
+    const refusal = check(side, request, call)
+    if (refusal !== undefined) return refusal
+    const access = epoch === EPOCH.joining ? 'create' : 'find'
+    return asMember(
+      side,
+      { caller: call.caller, groupId, access },
+      (group) => answer(side, group, request, call),
+      (error): Response => ({ error }),
+    )
+  })
+
+function check({ topics }: GroupSide, request: Request, { caller, version }: Call): Response | undefined {
+  const { groupId, memberId, epoch, instanceId, topicNames, regex, assignor } = request
+  const refusal = (error: KafkaError, message: string): Response => ({ error, message })
+  const invalid = (message: string): Response => refusal(KAFKA_ERROR.invalidRequest, message)
+  if (groupId === '' || instanceId === '') return invalid('neither the group id nor the instance id may be empty')
+  if (epoch < EPOCH.away) return invalid(`${epoch} is no epoch of a member`)
+  if (epoch === EPOCH.away && instanceId === null) return invalid('only a member with an instance id can leave for a while')
+  if (memberId === '' && (epoch === EPOCH.joining ? version >= 1 : instanceId === null)) return invalid('the member id is missing')
+  if (epoch === EPOCH.joining && (request.rebalanceTimeoutMs < 0 || (topicNames === null && regex === null)))
+    return invalid('a member that joins names its rebalance timeout, and topics or a regular expression')
+  if (epoch < 0) return undefined
+  if (assignor !== null && !ASSIGNORS.has(assignor))
+    return refusal(KAFKA_ERROR.unsupportedAssignor, `the assignors are ${[...ASSIGNORS.keys()].join(' and ')}`)
+  if (regex !== null && regex !== '' && compile(regex) === undefined)
+    return refusal(
+      KAFKA_ERROR.invalidRegularExpression,
+      'the regular expression is malformed, too large, or uses flags, look-around or references',
+    )
+  const denied = topicNames?.find((name) => !caller.rights.mayRead(name, topics.byName(name)?.filter))
+  return denied === undefined
+    ? undefined
+    : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the access rules do not allow reading '${denied}'`)
+}
+
+async function answer(side: GroupSide, group: HeldGroup, request: Request, { caller, clientId }: Call): Promise<Response> {
+  const { coordinator } = side
+  const memberId = request.memberId === '' && request.epoch === EPOCH.joining ? randomId(side) : request.memberId
+  const regex = group.members.type === 'consumer' ? group.members.regexToMatch(memberId, request.regex) : request.regex || undefined
+  const matched = regex === undefined || request.epoch < 0 ? undefined : await match(side, caller, regex)
+  if (coordinator.held(group.id) !== group) return { error: KAFKA_ERROR.notCoordinator }
+  if (request.epoch !== EPOCH.joining && group.members.type !== 'consumer') return { error: KAFKA_ERROR.unknownMemberId }
+  const members = group.asConsumer()
+  if (members === undefined)
+    return {
+      error: KAFKA_ERROR.groupIdNotFound,
+      message: 'the group has members of the classic protocol; it can change its protocol when it is empty',
+    }
+
+  const { consumerSessionTimeout, consumerHeartbeatInterval } = coordinator.settings
+  const owned = request.owned && partitionSetOf(request.owned)
+  const heartbeat = { ...request, memberId, clientId, host: hostOfMember(caller), owned, matched }
+  const rules = { ...group.limits, sessionTimeoutMs: consumerSessionTimeout }
+  const { error, epoch, assignment, isWaiting } = group.step((nowMs) => members.heartbeat(heartbeat, rules, nowMs))
+  explain(caller, group.id, error)
+  if (!(await group.saved())) return { error: KAFKA_ERROR.notCoordinator }
+  if (error !== KAFKA_ERROR.none) return { error }
+  const intervalMs = Math.min(consumerHeartbeatInterval, Math.floor(consumerSessionTimeout / 3))
+  return {
+    error,
+    memberId,
+    epoch,
+    heartbeatIntervalMs: isWaiting ? Math.min(intervalMs, WAITING_INTERVAL_MS) : intervalMs,
+    assignment: assignment === undefined ? null : { topics: listPartitions(assignment) },
+  }
+}
+
+/** The topics whose whole name matches, of those that the client may know of. */
+async function match({ ports, topics, coordinator }: GroupSide, { rights }: Caller, regex: string): Promise<Matches> {
+  const version = coordinator.topicsVersion
+  const compiled = compile(regex)
+  const names: string[] = []
+  await inTurns(ports.clock, topics.all(), ({ name, filter }) => {
+    if (compiled?.match(name) !== undefined && rights.sees(name, filter) && rights.mayRead(name, filter)) names.push(name)
+  })
+  return { regex, names, version }
+}
+
+/** It is compiled by itself first: `a)(b` would be valid between parentheses. */
+const compile = (regex: string): LinearRegex | undefined => LinearRegex.compile(regex) && LinearRegex.compile(`^(?:${regex})$`)

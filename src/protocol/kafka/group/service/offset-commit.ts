@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+// OffsetCommit. Clients send the next commit without waiting for the last, so those of a connection overlap; they take effect in their order.
+import type { RequestOf, ResponseOf } from '../../codec/api.ts'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { type Caller, type Service, serve } from '../../service.ts'
+import type { KafkaTopic } from '../../topic/topic.ts'
+import { OFFSET_METADATA_BYTES_MAX } from '../core/offset-table.ts'
+import type { HeldGroup } from '../held-group.ts'
+import { OFFSET_COMMIT } from '../message/offset-messages.ts'
+import { explain, type GroupSide } from './group-side.ts'
+import { hasPartition, knowsAll, learnTopics } from './named-topics.ts'
+
+type Request = RequestOf<typeof OFFSET_COMMIT>
+type Response = ResponseOf<typeof OFFSET_COMMIT>
+type Commit = Request['topics'][number]['partitions'][number]
+
+export function offsetCommitService(side: GroupSide): Service {
+  /** For a connection with commits that wait for their group or topics: settles when the last of them has taken effect. */
+  const delayed = new Map<Caller, Promise<unknown>>()
+  const answer = (request: Request, caller: Caller): Response | Promise<Response> => {
+    if (!caller.rights.mayUseGroup(request.groupId)) return refusal(request, KAFKA_ERROR.groupAuthorizationFailed)
+    const earlier = delayed.get(caller)
+    const group = side.coordinator.held(request.groupId)
+    if (earlier === undefined && group !== undefined && knowsAll(side, request.topics)) return commit(side, group, request, caller)
+    const applied = commitAfter(earlier, side, request, caller).finally(() => {
+      if (delayed.get(caller) === applied) delayed.delete(caller)
+    })
+    delayed.set(caller, applied)
+    return applied.then(({ response }) => response)
+  }
+  return serve(OFFSET_COMMIT, (request, { caller }) => answer(request, caller), { overlaps: true })
+}
+
+/** Resolves when the commit has taken effect, which is before it is stored. */
+async function commitAfter(
+  earlier: Promise<unknown> | undefined,
+  side: GroupSide,
+  request: Request,
+  caller: Caller,
+): Promise<{ readonly response: Response | Promise<Response> }> {
+  const { groupId, generation } = request
+  await earlier
+  if (!(await learnTopics(side, request.topics))) return { response: refusal(request, KAFKA_ERROR.notCoordinator) }
+  return await side.coordinator.use<{ readonly response: Response | Promise<Response> }>(
+    groupId,
+    generation < 0 ? 'create' : 'find',
+    (group) => ({ response: commit(side, group, request, caller) }),
+    (error) => {
+      explain(caller, groupId, error)
+      return { response: refusal(request, error === KAFKA_ERROR.groupIdNotFound ? KAFKA_ERROR.illegalGeneration : error) }
+    },
+  )
+}
+
+async function commit(side: GroupSide, group: HeldGroup, request: Request, caller: Caller): Promise<Response> {
+  const committedAtMs = side.ports.clock.realtime()
+  let room = side.coordinator.room
+  const put = (topic: KafkaTopic | undefined, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
+    if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
+    const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs }
+    if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) return KAFKA_ERROR.offsetMetadataTooLarge
+    const growth = group.offsets.growthBy(topic.id, index, committed)
+    if (growth > 0 && growth > room) {
+      explain(caller, group.id, KAFKA_ERROR.invalidCommitOffsetSize)
+      return KAFKA_ERROR.invalidCommitOffsetSize
+    }
+    room -= growth
+    group.offsets.set(topic.id, index, committed)
+    return KAFKA_ERROR.none
+  }
+  const response = group.step((nowMs): Response => {
+    const error = group.members.checkCommit(request, nowMs)
+    if (error !== KAFKA_ERROR.none) return refusal(request, error)
+    side.commits.add(1)
+    const topics = request.topics.map(({ name, partitions }) => {
+      const topic = side.topics.byName(name)
+      const mayRead = caller.rights.mayRead(name, topic?.filter)
+      return {
+        name,
+        partitions: partitions.map((each) => ({
+          index: each.index,
+          error: mayRead ? put(topic, each) : KAFKA_ERROR.topicAuthorizationFailed,
+        })),
+      }
+    })
+    return { topics }
+  })
+  return (await group.saved()) ? response : refusal(request, KAFKA_ERROR.notCoordinator)
+}
+
+const refusal = ({ topics }: Request, error: KafkaError): Response => ({
+  topics: topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(({ index }) => ({ index, error })) })),
+})

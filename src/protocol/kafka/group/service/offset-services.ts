@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+// OffsetFetch and OffsetDelete.
+import type { RequestOf, ResponseOf } from '../../codec/api.ts'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { type Caller, type Service, serve } from '../../service.ts'
+import type { CommittedOffset } from '../core/offset-table.ts'
+import type { HeldGroup } from '../held-group.ts'
+import { OFFSET_DELETE, OFFSET_FETCH } from '../message/offset-messages.ts'
+import { forEachGroup } from './each-group.ts'
+import type { GroupSide } from './group-side.ts'
+import { hasPartition, learnTopics } from './named-topics.ts'
+
+type Asked = RequestOf<typeof OFFSET_FETCH>['groups'][number]
+type Fetched = NonNullable<ResponseOf<typeof OFFSET_FETCH>['groups']>[number]
+type Deleted = ResponseOf<typeof OFFSET_DELETE>
+
+export const offsetServices = (side: GroupSide): readonly Service[] => [
+  serve(OFFSET_FETCH, async ({ groupId, topics, groups }, { caller, version }) => {
+    if (version >= 8) return { groups: await forEachGroup(side, groups, (asked) => fetchOffsets(side, caller, asked)) }
+    const fetched = await fetchOffsets(side, caller, { groupId, topics, memberId: null, epoch: -1 })
+    if (version >= 2 || fetched.error === KAFKA_ERROR.none) return fetched
+    // Version 1 has no code for the whole.
+    return {
+      topics: topics?.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map((index) => told(index, undefined, fetched.error)),
+      })),
+    }
+  }),
+  serve(OFFSET_DELETE, (request, { caller }) => deleteOffsets(side, caller, request)),
+]
+
+/** A consumer begins where the answer says, so that is never an offset which is not stored, nor one of a former coordinator. */
+async function fetchOffsets(side: GroupSide, caller: Caller, asked: Asked): Promise<Fetched> {
+  const { groupId, memberId, epoch } = asked
+  const refusal = (error: KafkaError): Fetched => ({ groupId, topics: [], error })
+  const answer = (group: HeldGroup | undefined): Fetched => ({
+    groupId,
+    topics: offsetsOf(side, caller, group, asked),
+    error: KAFKA_ERROR.none,
+  })
+  if (!caller.rights.mayUseGroup(groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
+  if (!(await learnTopics(side, asked.topics ?? []))) return refusal(KAFKA_ERROR.notCoordinator)
+  const found = async (group: HeldGroup): Promise<Fetched> => {
+    const { members } = group
+    const isOfMember = members.type === 'consumer' && epoch >= 0
+    const error = isOfMember ? members.checkCommit({ memberId: memberId ?? '', instanceId: null, generation: epoch }) : KAFKA_ERROR.none
+    const fetched = error === KAFKA_ERROR.none ? answer(group) : refusal(error)
+    return (await group.confirmed()) ? fetched : refusal(KAFKA_ERROR.notCoordinator)
+  }
+  return await side.coordinator.use(groupId, 'find', found, (error) =>
+    error === KAFKA_ERROR.groupIdNotFound ? answer(undefined) : refusal(error),
+  )
+}
+
+function offsetsOf({ topics }: GroupSide, { rights }: Caller, group: HeldGroup | undefined, asked: Asked): Fetched['topics'] {
+  if (asked.topics === null) {
+    return [...(group?.offsets.topics ?? [])].flatMap(([id, offsets]) => {
+      const topic = topics.byId(id)
+      if (topic === undefined || !rights.sees(topic.name, topic.filter)) return []
+      return { name: topic.name, partitions: [...offsets].map(([index, offset]) => told(index, offset)).sort((a, b) => a.index - b.index) }
+    })
+  }
+  const answered = new Set<CommittedOffset>()
+  return asked.topics.map(({ name, partitions }) => {
+    const topic = topics.byName(name)
+    const error = rights.mayRead(name, topic?.filter) ? KAFKA_ERROR.none : KAFKA_ERROR.topicAuthorizationFailed
+    const offsets = partitions.flatMap((index) => {
+      const offset = topic === undefined || error !== KAFKA_ERROR.none ? undefined : group?.offsets.get(topic.id, index)
+      // Once only: its metadata is a thousand times the size of the question.
+      if (offset !== undefined && answered.has(offset)) return []
+      if (offset !== undefined) answered.add(offset)
+      return told(index, offset, error)
+    })
+    return { name, partitions: offsets }
+  })
+}
+
+const told = (
+  index: number,
+  committed: CommittedOffset | undefined,
+  error: number = KAFKA_ERROR.none,
+): Fetched['topics'][number]['partitions'][number] => ({
+  index,
+  offset: committed?.offset ?? -1,
+  leaderEpoch: committed?.leaderEpoch ?? -1,
+  metadata: committed?.metadata ?? '',
+  error,
+})
+
+async function deleteOffsets(side: GroupSide, { rights }: Caller, { groupId, topics }: RequestOf<typeof OFFSET_DELETE>): Promise<Deleted> {
+  const refusal = (error: KafkaError): Deleted => ({ error, topics: [] })
+  if (!rights.mayUseGroup(groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
+  if (!(await learnTopics(side, topics))) return refusal(KAFKA_ERROR.notCoordinator)
+  const found = async (group: HeldGroup): Promise<Deleted> => {
+    const subscribed = group.members.subscribedTopics()
+    if (subscribed === undefined) return refusal(KAFKA_ERROR.nonEmptyGroup)
+    const remove = (name: string, index: number): KafkaError => {
+      const topic = side.topics.byName(name)
+      if (!rights.mayRead(name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
+      if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
+      if (subscribed.has(name)) return KAFKA_ERROR.groupSubscribedToTopic
+      group.offsets.delete(topic.id, index)
+      return KAFKA_ERROR.none
+    }
+    const outcomes = group.step(() =>
+      topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(({ index }) => ({ index, error: remove(name, index) })) })),
+    )
+    return (await group.confirmed()) ? { error: KAFKA_ERROR.none, topics: outcomes } : refusal(KAFKA_ERROR.notCoordinator)
+  }
+  return await side.coordinator.use(groupId, 'find', found, refusal)
+}

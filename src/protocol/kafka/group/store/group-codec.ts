@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// The stored values of a group.
+//
+//   head    := version u8 | slot u8 | chunks u16 | first bytes of the members        members := JSON, bytes in base64
+//   offsets := version u8 | array of (partition | offset | leader epoch | metadata | time), written as in Kafka's messages
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { int32, int64, list, string } from '../../codec/field.ts'
+import { WireReader } from '../../codec/wire-reader.ts'
+import { WireWriter } from '../../codec/wire-writer.ts'
+import type { ClassicSnapshot } from '../core/classic-group.ts'
+import type { ConsumerSnapshot } from '../core/consumer-group.ts'
+import type { OffsetBlock } from '../core/offset-table.ts'
+import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
+
+export interface StoredMembers {
+  readonly snapshot: ClassicSnapshot | ConsumerSnapshot
+  /** Time of day at which the last member has gone; 0 while there are members, and when there never were any. */
+  readonly emptySinceMs: number
+}
+
+export interface Head {
+  /** 0 or 1: under which names the chunks are. */
+  readonly slot: number
+  readonly chunkCount: number
+  readonly first: Buffer
+}
+
+const VERSION = 1
+const HEAD_BYTES = 4
+const OFFSETS = list({ partition: int32, offset: int64, leaderEpoch: int32, metadata: string, committedAtMs: int64 })
+
+export const encodeHead = ({ slot, chunkCount, first }: Head): Buffer =>
+  Buffer.concat([Buffer.of(VERSION, slot, chunkCount >> 8, chunkCount & 0xff), first])
+
+export function decodeHead(value: Buffer): Head {
+  checkVersion(value)
+  return { slot: value.readUInt8(1), chunkCount: value.readUInt16BE(2), first: value.subarray(HEAD_BYTES) }
+}
+
+export function encodeOffsets(offsets: OffsetBlock['offsets']): Buffer {
+  const writer = new WireWriter()
+  writer.int8(VERSION)
+  OFFSETS.write(writer, offsets)
+  return Buffer.concat(writer.finish())
+}
+
+export function decodeOffsets(value: Buffer): OffsetBlock['offsets'] {
+  checkVersion(value)
+  return OFFSETS.read(new WireReader(value, 1))
+}
+
+export function encodeMembers({ snapshot, emptySinceMs }: StoredMembers): Buffer {
+  const group = snapshot.type === 'classic' ? classicToJson(snapshot) : consumerToJson(snapshot)
+  return Buffer.from(JSON.stringify({ emptySinceMs, group }))
+}
+
+export function decodeMembers(bytes: Buffer): StoredMembers {
+  const { emptySinceMs, group } = parse(bytes)
+  return { emptySinceMs, snapshot: group.type === 'classic' ? classicOfJson(group) : consumerOfJson(group) }
+}
+
+type ClassicJson = ReturnType<typeof classicToJson>
+type ConsumerJson = ReturnType<typeof consumerToJson>
+
+function parse(bytes: Buffer): { readonly emptySinceMs: number; readonly group: ClassicJson | ConsumerJson } {
+  try {
+    return JSON.parse(bytes.toString())
+  } catch (cause) {
+    throw new PlatformError(ERROR_CODES.dataDamaged, 'the stored members of a consumer group are not whole', { cause })
+  }
+}
+
+const classicToJson = (snapshot: ClassicSnapshot) => ({
+  ...snapshot,
+  members: snapshot.members.map(({ id, offer, assignment }) => ({
+    id,
+    offer: { ...offer, protocols: [...offer.protocols].map(([name, metadata]) => [name, metadata.toString('base64')] as const) },
+    assignment: assignment.toString('base64'),
+  })),
+})
+
+const classicOfJson = (json: ClassicJson): ClassicSnapshot => ({
+  ...json,
+  members: json.members.map(({ id, offer, assignment }) => ({
+    id,
+    offer: { ...offer, protocols: new Map(offer.protocols.map(([name, metadata]) => [name, Buffer.from(metadata, 'base64')])) },
+    assignment: Buffer.from(assignment, 'base64'),
+  })),
+})
+
+const consumerToJson = (snapshot: ConsumerSnapshot) => ({
+  ...snapshot,
+  matches: snapshot.matches.map(({ regex, names }) => ({ regex, names })),
+  members: snapshot.members.map(({ id, profile, epoch, previousEpoch, commitEpochMin, assigned, revoking, target }) => ({
+    id,
+    profile,
+    epoch,
+    previousEpoch,
+    commitEpochMin,
+    assigned: listPartitions(assigned),
+    revoking: listPartitions(revoking),
+    target: listPartitions(target),
+  })),
+})
+
+const consumerOfJson = (json: ConsumerJson): ConsumerSnapshot => ({
+  ...json,
+  members: json.members.map((member) => ({
+    ...member,
+    assigned: partitionSetOf(member.assigned),
+    revoking: partitionSetOf(member.revoking),
+    target: partitionSetOf(member.target),
+  })),
+})
+
+function checkVersion(value: Buffer): void {
+  if (value[0] !== VERSION)
+    throw new PlatformError(ERROR_CODES.dataVersion, `a consumer group is stored in format ${value[0]}; update this node`)
+}

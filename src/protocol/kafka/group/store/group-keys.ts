@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// Where groups are in the key-value store of the metadata.
+//
+//   claim   := 'kafka/group-claim/' group id                           its revision fences the writes of former coordinators
+//   state   := 'kafka/group/' length u16 | group id | one of
+//                'h'                                                   head of the members
+//                'm' slot u8 | index u16                               what does not fit into the head
+//                'o' topic id (16 bytes) | block u32                   committed offsets
+import { prefixEnd } from '#base/bytes'
+import type { KvSpan } from '#contract/client/kv-client'
+
+export const GROUP_ID_BYTES_MAX = 2048
+
+const CLAIMS = 'kafka/group-claim/'
+const STATES = 'kafka/group/'
+
+export const spanOf = (prefix: Buffer): KvSpan => ({ gte: prefix, lt: prefixEnd(prefix) })
+
+export const allClaims = (): KvSpan => spanOf(Buffer.from(CLAIMS))
+
+export const claimKey = (groupId: string): Buffer => Buffer.from(CLAIMS + groupId)
+
+export const groupOfClaim = (key: Buffer): string => key.toString('utf8', CLAIMS.length)
+
+export function statePrefix(groupId: string): Buffer {
+  const prefix = Buffer.from(`${STATES}\0\0${groupId}`)
+  prefix.writeUInt16BE(prefix.length - STATES.length - 2, STATES.length)
+  return prefix
+}
+
+// Names: what follows the prefix, in hexadecimal digits.
+const hex = (value: number, bytes: number): string => value.toString(16).padStart(2 * bytes, '0')
+
+export const HEAD_NAME = '68'
+export const CHUNK_NAMES = '6d'
+export const BLOCK_NAMES = '6f'
+
+export const chunkName = (slot: number, index: number): string => CHUNK_NAMES + hex(slot, 1) + hex(index, 2)
+
+export const blockName = (topicId: string, index: number): string => BLOCK_NAMES + topicId + hex(index, 4)
+
+export const blockOfName = (name: string): { readonly topicId: string; readonly index: number } => ({
+  topicId: name.slice(2, 34),
+  index: Number.parseInt(name.slice(34), 16),
+})

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+// Groups in the key-value store. A node takes a group up by writing its claim, and each of its later writes compares the revision of that claim (D-840).
+import { must } from '#base/assert'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { KvAction, KvClient, KvItem, KvRangeRequest, KvReadOptions, KvRevision } from '#contract/client/kv-client'
+import type { OffsetBlock } from '../core/offset-table.ts'
+import { GatheredWrites, WRITE_ACTIONS_MAX, WRITE_BYTES_MAX } from './gathered-writes.ts'
+import { decodeHead, decodeMembers, decodeOffsets, encodeHead, encodeMembers, encodeOffsets, type StoredMembers } from './group-codec.ts'
+import {
+  allClaims,
+  BLOCK_NAMES,
+  blockName,
+  blockOfName,
+  CHUNK_NAMES,
+  chunkName,
+  claimKey,
+  groupOfClaim,
+  HEAD_NAME,
+  spanOf,
+  statePrefix,
+} from './group-keys.ts'
+
+export interface TakenGroup {
+  readonly record: GroupRecord
+  /** Undefined for a group that never had members. */
+  readonly members: StoredMembers | undefined
+  readonly blocks: readonly OffsetBlock[]
+}
+
+/** The name of a key of the group, and its new value; undefined to delete it. */
+type Change = readonly [string, Buffer | undefined]
+
+const CHUNK_BYTES = 128 * 1024
+/** A client that waits longer for a coordinator is better off looking for another. */
+const READ: KvReadOptions = { deadlineMs: 5_000 }
+
+/** Every method rejects as the calls of a KvClient do, and with fenced when another node has claimed the group. */
+export class GroupStore {
+  readonly #kv: KvClient
+  readonly #writes: GatheredWrites
+  readonly #claimValue: Buffer
+
+  constructor(clock: Clock, kv: KvClient, node: number) {
+    this.#kv = kv
+    this.#writes = new GatheredWrites(clock, kv)
+    this.#claimValue = Buffer.from(JSON.stringify({ node }))
+  }
+
+  /** The revision of the claim of every group. */
+  async claims(consistency: 'linearizable' | 'stale'): Promise<ReadonlyMap<string, KvRevision>> {
+    const items = await this.#readAll({ ...allClaims(), keysOnly: true }, { ...READ, consistency })
+    return new Map(items.map(({ key, modRevision }) => [groupOfClaim(key), modRevision]))
+  }
+
+  /** Undefined when there is no such group and none is to be created. The state is read after the claim, when no former coordinator can change it any more. */
+  async take(groupId: string, creates: boolean): Promise<TakenGroup | undefined> {
+    const claim = claimKey(groupId)
+    const { item } = await this.#kv.get(claim, READ)
+    if (item === undefined && !creates) return undefined
+    const actions = [{ kind: 'put', key: claim, value: this.#claimValue }] as const
+    const bytes = 2 * claim.length + this.#claimValue.length
+    const revision = await this.#writes.write({ claim, revision: item?.modRevision ?? 0, actions, bytes })
+    if (revision === undefined) throw fenced()
+    const prefix = statePrefix(groupId)
+    const items = item === undefined ? [] : await this.#readAll(spanOf(prefix), READ)
+    const values = new Map(items.map(({ key, value }) => [key.toString('hex', prefix.length), value]))
+    const record = new GroupRecord(this.#kv, this.#writes, { claim, prefix, revision }, values)
+    // Pages that were read while another node wrote would not fit together.
+    if (items.length > 1) await record.confirm()
+    const blocks = [...values].filter(([name]) => name.startsWith(BLOCK_NAMES))
+    return {
+      record,
+      members: membersOf(values),
+      blocks: blocks.map(([name, value]) => ({ ...blockOfName(name), offsets: decodeOffsets(value) })),
+    }
+  }
+
+  idle(): Promise<void> {
+    return this.#writes.idle()
+  }
+
+  async #readAll(request: KvRangeRequest, options: KvReadOptions): Promise<readonly KvItem[]> {
+    const all: KvItem[] = []
+    for (let { gte } = request; ; ) {
+      const { items, more } = await this.#kv.range({ ...request, gte }, options)
+      all.push(...items)
+      if (!more) return all
+      gte = Buffer.concat([must(items.at(-1), 'a page that is not the last has a pair').key, Buffer.of(0)])
+    }
+  }
+}
+
+interface Claim {
+  readonly claim: Buffer
+  readonly prefix: Buffer
+  readonly revision: KvRevision
+}
+
+/** The stored state of a group that this node has claimed. One write at a time, and none after a rejection. */
+export class GroupRecord {
+  readonly #kv: KvClient
+  readonly #writes: GatheredWrites
+  readonly #claim: Claim
+  /** Of each value that is stored, by its name. */
+  readonly #sizes: Map<string, number>
+  #slot: number
+
+  constructor(kv: KvClient, writes: GatheredWrites, claim: Claim, values: ReadonlyMap<string, Buffer>) {
+    this.#kv = kv
+    this.#writes = writes
+    this.#claim = claim
+    this.#sizes = new Map([...values].map(([name, { length }]) => [name, length]))
+    const head = values.get(HEAD_NAME)
+    this.#slot = head === undefined ? 0 : decodeHead(head).slot
+  }
+
+  get revision(): KvRevision {
+    return this.#claim.revision
+  }
+
+  /** Resolves if no other node had claimed the group at the time of the call. */
+  async confirm(): Promise<void> {
+    const { item } = await this.#kv.get(this.#claim.claim, READ)
+    if (item?.modRevision !== this.revision) throw fenced()
+  }
+
+  /** Members are replaced as a whole or not at all; blocks of offsets each by itself. Resolves with the bytes that the members took. */
+  async save(blocks: readonly OffsetBlock[], members: StoredMembers | undefined): Promise<number> {
+    const offsets = blocks.map(
+      ({ topicId, index, offsets }): Change => [blockName(topicId, index), offsets.length === 0 ? undefined : encodeOffsets(offsets)],
+    )
+    const bytes = members && encodeMembers(members)
+    await this.#write([...offsets, ...(bytes === undefined ? [] : this.#memberChanges(bytes))])
+    return bytes?.length ?? 0
+  }
+
+  /** The head goes before its chunks and the claim last, so that what a crash leaves is a group with fewer offsets. */
+  async erase(): Promise<void> {
+    await this.#write([...this.#sizes.keys()].sort().map((name) => [name, undefined]))
+    await this.#guarded([{ kind: 'delete', key: this.#claim.claim }], 2 * this.#claim.claim.length)
+  }
+
+  /** Chunks go to the slot that the head does not name. Then the head names it, and all other chunks go. */
+  #memberChanges(bytes: Buffer): readonly Change[] {
+    const slot = 1 - this.#slot
+    this.#slot = slot
+    const chunks = new Map<string, Buffer>()
+    for (let at = CHUNK_BYTES; at < bytes.length; at += CHUNK_BYTES)
+      chunks.set(chunkName(slot, chunks.size), bytes.subarray(at, at + CHUNK_BYTES))
+    const head = encodeHead({ slot, chunkCount: chunks.size, first: bytes.subarray(0, CHUNK_BYTES) })
+    const outdated = [...this.#sizes.keys()].filter((name) => name.startsWith(CHUNK_NAMES) && !chunks.has(name))
+    return [...chunks, [HEAD_NAME, head], ...outdated.map((name): Change => [name, undefined])]
+  }
+
+  /** In their order, in as few transactions as the limits of the store allow. */
+  async #write(changes: readonly Change[]): Promise<void> {
+    const { claim, prefix } = this.#claim
+    let actions: KvAction[] = []
+    let bytes = claim.length
+    for (const [name, value] of changes) {
+      const key = Buffer.concat([prefix, Buffer.from(name, 'hex')])
+      const cost = key.length + Math.max(value?.length ?? 0, this.#sizes.get(name) ?? 0)
+      if (actions.length === WRITE_ACTIONS_MAX || bytes + cost > WRITE_BYTES_MAX) {
+        await this.#guarded(actions, bytes)
+        actions = []
+        bytes = claim.length
+      }
+      actions.push(value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value })
+      bytes += cost
+      if (value === undefined) this.#sizes.delete(name)
+      else this.#sizes.set(name, value.length)
+    }
+    if (actions.length > 0) await this.#guarded(actions, bytes)
+  }
+
+  async #guarded(actions: readonly KvAction[], bytes: number): Promise<void> {
+    const { claim, revision } = this.#claim
+    if ((await this.#writes.write({ claim, revision, actions, bytes })) === undefined) throw fenced()
+  }
+}
+
+function membersOf(values: ReadonlyMap<string, Buffer>): StoredMembers | undefined {
+  const head = values.get(HEAD_NAME)
+  if (head === undefined) return undefined
+  const { slot, chunkCount, first } = decodeHead(head)
+  const chunks = Array.from({ length: chunkCount }, (_, index) => values.get(chunkName(slot, index)) ?? [])
+  return decodeMembers(Buffer.concat([first, ...chunks.flat()]))
+}
+
+const fenced = (): PlatformError => new PlatformError(ERROR_CODES.fenced, 'another node has taken the consumer group up')
