@@ -12,7 +12,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
-import { Broker, type ClusterSide, composeKafka, decodeMessageProperties, encodeMessageProperties } from '#protocol'
+import { Broker, type ClusterSide, composeKafka, decodeMessageProperties, encodeMessageProperties, KafkaFormat } from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AdminView, NodeView, OtherApis } from '../admin.ts'
 import { raftGroupReport } from '../group-ids.ts'
@@ -52,17 +52,22 @@ export function composeMessaging(
     (topics) => kafka.setTopics(topics),
   ])
   meta.topicSettings.demand((table) => broker.problemOf(table))
+  const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const connectors = new Connectors(ports, config, {
     store: engine,
     kv: meta.kv,
     tables: meta.tables,
     standing: cluster?.side.standing,
-    properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },
+    properties,
     storeWhole: (filters) => broker.shared.router.storeWhole('connectors', filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })
+  const kafkaPorts = { ...ports, logger: ports.logger.scope('kafka') }
+  // Also with Kafka off: the logs may hold what came by other nodes, or earlier.
+  engine.useFormat(new KafkaFormat(kafkaPorts, engine, properties))
   const kafka = composeKafka(config, {
-    ports: { ...ports, logger: ports.logger.scope('kafka') },
+    ports: kafkaPorts,
+    properties,
     shared: broker.shared,
     partitions: engine.partitions,
     kv: meta.kv,

@@ -4,6 +4,7 @@ import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import { messageOf } from '#base/error'
 import type { Ports } from '#base/port/ports'
+import { NodeCompression } from '#runtime'
 import { Node } from '../../roles/node.ts'
 import type { ServerHistory } from './client-observer.ts'
 import { type ClockOptions, SimClock } from './clock.ts'
@@ -217,6 +218,7 @@ export class SimNode implements ServerHistory {
       clock: new SimClock(world, life, random.stream('turns'), this.#conditions.clock),
       random,
       hashing: new SimHashing(world, life, random.stream('hashing')),
+      compression: new NodeCompression(),
       memory: ENOUGH_MEMORY,
       disk: this.#disk,
       files: NO_FILES,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // All outside effects of a node in one value. Opened once by roles/ports.ts, or by the simulator.
 import type { Clock } from './clock.ts'
+import type { Compression } from './compression.ts'
 import type { Disk } from './disk.ts'
 import type { FileReader } from './file-reader.ts'
 import type { Hashing } from './hashing.ts'
@@ -18,6 +19,7 @@ export interface Ports {
   readonly clock: Clock
   readonly random: Random
   readonly hashing: Hashing
+  readonly compression: Compression
   readonly memory: Memory
   readonly disk: Disk
   readonly files: FileReader

@@ -5,6 +5,7 @@ import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { ApiRoute } from '#contract/http/route'
 import { LiveBrokers } from './cluster/live-brokers.ts'
+import { composeRecords } from './compose-records.ts'
 import { KafkaListener } from './connection/kafka-listener.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
@@ -35,9 +36,10 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
   const brokers = new LiveBrokers(context)
   const topics = new Topics(context)
   const topicSide = topicSideOf(context, topics, brokers)
+  const records = composeRecords(context, topics)
   const groups = composeGroups(context, topics, brokers)
 
-  const services: Service[] = [...topicServices(topicSide), ...groups.services]
+  const services: Service[] = [...topicServices(topicSide), ...records.services, ...groups.services]
 
   return {
     components: [settings, topics, brokers, ...groups.components, new KafkaListener(context, brokers, services)],

@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import { NodeCompression } from '#runtime'
 import { Node } from '../../../roles/node.ts'
 import { type DiskOperation, SimDisk } from '../disk.ts'
 import { SimHashing } from '../hashing.ts'
@@ -308,6 +309,7 @@ export class ClusterNode<P extends Program> {
       clock,
       random,
       hashing: new SimHashing(world, life, random.stream('hashing')),
+      compression: new NodeCompression(),
       memory: ENOUGH_MEMORY,
       disk: this.#disk,
       files: NO_FILES,

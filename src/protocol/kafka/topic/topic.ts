@@ -36,3 +36,6 @@ export interface KafkaTopics {
   /** The log of a partition that is no view; it is made when there is none. Rejects with a code that may be retried. */
   createLog(topic: KafkaTopic, partition: number): Promise<LogId>
 }
+
+export const hasPartition = (topic: KafkaTopic | undefined, index: number): topic is KafkaTopic =>
+  topic !== undefined && index >= 0 && index < topic.partitionCount

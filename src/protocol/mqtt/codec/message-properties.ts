@@ -6,22 +6,27 @@ import { variableIntegerSize, writeVariableInteger } from './variable-integer.ts
 
 export function encodeMessageProperties(properties: MessageProperties): Buffer {
   const { isText, contentType, responseTopic, correlationData, userProperties = [] } = properties
-  const parts: Buffer[] = []
-  const add = (id: number, ...contents: readonly (Buffer | string)[]): void => {
-    parts.push(Buffer.of(id))
-    for (const content of contents) {
-      const bytes = Buffer.from(content as string)
-      const length = Buffer.alloc(2)
-      length.writeUInt16BE(bytes.length)
-      parts.push(length, bytes)
-    }
-  }
-  if (isText === true) parts.push(Buffer.of(PROPERTY.payloadFormatIndicator, 1))
-  if (contentType !== undefined) add(PROPERTY.contentType, contentType)
-  if (responseTopic !== undefined) add(PROPERTY.responseTopic, responseTopic)
-  if (correlationData !== undefined) add(PROPERTY.correlationData, correlationData)
-  for (const [name, value] of userProperties) add(PROPERTY.userProperty, name, value)
-  return Buffer.concat(parts)
+  let size = (isText === true ? 2 : 0) + propertySize(contentType) + propertySize(responseTopic) + propertySize(correlationData)
+  for (const [name, value] of userProperties) size += propertySize(name) + 2 + Buffer.byteLength(value)
+  const bytes = Buffer.allocUnsafe(size)
+  let at = isText === true ? bytes.writeUInt16BE((PROPERTY.payloadFormatIndicator << 8) | 1, 0) : 0
+  at = writeProperty(bytes, PROPERTY.contentType, contentType, at)
+  at = writeProperty(bytes, PROPERTY.responseTopic, responseTopic, at)
+  at = writeProperty(bytes, PROPERTY.correlationData, correlationData, at)
+  for (const [name, value] of userProperties) at = writeContent(bytes, value, writeProperty(bytes, PROPERTY.userProperty, name, at))
+  return bytes
+}
+
+const propertySize = (content: Buffer | string | undefined): number => (content === undefined ? 0 : 3 + Buffer.byteLength(content))
+
+/** Both return where what they have written ends. */
+function writeProperty(bytes: Buffer, id: number, content: Buffer | string | undefined, at: number): number {
+  return content === undefined ? at : writeContent(bytes, content, bytes.writeUInt8(id, at))
+}
+
+function writeContent(bytes: Buffer, content: Buffer | string, at: number): number {
+  const length = typeof content === 'string' ? bytes.write(content, at + 2) : content.copy(bytes, at + 2)
+  return bytes.writeUInt16BE(length, at) + length
 }
 
 /** `headers`: as a record has them, so that they were checked when the message came. */

@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+// Compression that the platform has in native code.
+
+export interface Compression {
+  /** The content of a gzip stream (RFC 1952). Throws invalid, and tooLarge as soon as the content exceeds `bytesMax`. */
+  gunzip(bytes: Buffer, bytesMax: number): Buffer
+}

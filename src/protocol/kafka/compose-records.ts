@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts together what serves producers and consumers. Names every part and decides nothing.
+import { LoopShare } from '#base/loop-share'
+import type { KafkaContext } from './context.ts'
+import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'
+import { FetchService } from './fetch/fetch-service.ts'
+import { GrowthWaiters } from './fetch/growth-waiters.ts'
+import { OffsetService } from './fetch/offset-service.ts'
+import { PartitionEnds } from './fetch/partition-ends.ts'
+import { PartitionLookup } from './fetch/partition-lookup.ts'
+import { PartitionReader } from './fetch/partition-reader.ts'
+import { TimeSearch } from './fetch/time-search.ts'
+import { AlarmHold } from './produce/alarm-hold.ts'
+import { INIT_PRODUCER_ID, PRODUCE } from './produce/produce-api.ts'
+import { ProduceService } from './produce/produce-service.ts'
+import { ProducerIds } from './produce/producer-ids.ts'
+import { ViewBatches } from './record/view-batches.ts'
+import { type Service, serve } from './service.ts'
+import type { KafkaTopics } from './topic/topic.ts'
+
+export interface RecordParts {
+  readonly services: readonly Service[]
+  readonly ends: PartitionEnds
+}
+
+export function composeRecords({ ports, shared, partitions, kv, standing, properties }: KafkaContext, topics: KafkaTopics): RecordParts {
+  const { clock, compression, metrics } = ports
+  const { store } = shared
+  const produce = new ProduceService({ ports, store, topics, standing, alarms: new AlarmHold([shared.diskAlarm, shared.memoryAlarm]) })
+  const producerIds = new ProducerIds(kv)
+
+  const ends = new PartitionEnds(store, partitions, topics)
+  const lookup = new PartitionLookup(topics, standing)
+  const reader = new PartitionReader(clock, store, new ViewBatches(properties))
+  const share = new LoopShare(clock)
+  const waiters = new GrowthWaiters(partitions, store)
+  topics.follow((removed) => {
+    if (removed.length > 0) waiters.wakeAll()
+  })
+  const fetches = new FetchService({ clock, metrics, topics, ends, reader, share, lookup, waiters })
+  const offsets = new OffsetService({ topics, lookup, ends, search: new TimeSearch({ compression, store, partitions, reader, share }) })
+
+  const services = [
+    serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true }),
+    serve(INIT_PRODUCER_ID, (request, { caller }) => producerIds.answer(request, caller)),
+    serve(FETCH, (request, call) => fetches.answer(request, call)),
+    serve(LIST_OFFSETS, (request, { caller }) => offsets.list(request, caller)),
+    serve(OFFSET_FOR_LEADER_EPOCH, (request, { caller }) => offsets.endOfEpoch(request, caller)),
+  ]
+  return { services, ends }
+}

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fetch: gathers the batches of the partitions that a consumer names, and waits for more while there are too few. There are no fetch sessions, so every request is whole.
+import type { Clock } from '#base/port/clock'
+import type { Counter, Metrics } from '#base/port/metrics'
+import type { RequestOf, ResponseOf } from '../codec/api.ts'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import type { Call, Caller } from '../service.ts'
+import type { KafkaTopics } from '../topic/topic.ts'
+import { type FETCH, FETCH_BY_ID_FROM } from './fetch-api.ts'
+import { awaitedLogOf, type GrowthWaiters } from './growth-waiters.ts'
+import { PartitionFetch, type ReadParts, type ResponseRoom } from './partition-fetch.ts'
+import type { PartitionLookup } from './partition-lookup.ts'
+import { codeOfFailure } from './read-failure.ts'
+
+type Request = RequestOf<typeof FETCH>
+type Response = ResponseOf<typeof FETCH>
+type Result = Response['topics'][number]['partitions'][number]
+
+export interface FetchParts extends ReadParts {
+  readonly clock: Clock
+  readonly metrics: Metrics
+  readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
+  readonly lookup: PartitionLookup
+  readonly waiters: GrowthWaiters
+}
+
+const WAIT_MS_MAX = 60_000
+/** Of the responses that are being gathered, together. Those that are ready are bounded by the connections. */
+const HELD_BYTES_MAX = 128 * 1024 * 1024
+/** A response has at most so many bytes of records, and a quarter of what may still be held; the minimum, or one batch, it may always have. */
+const RESPONSE_BYTES = { min: 64 * 1024, max: 16 * 1024 * 1024, shareOfFree: 0.25 } as const
+const READ_COMMITTED = 1
+/** Earlier versions have no code for damage. */
+const STORAGE_ERROR_FROM = 6
+
+export class FetchService {
+  readonly #parts: FetchParts
+  /** Of each connection, the partition that comes first next time, because the last response had no room for it. */
+  readonly #passedOver = new WeakMap<Caller, { readonly topicId: string; readonly index: number }>()
+  readonly #messages: Counter
+  readonly #bytes: Counter
+  /** Taken, or being read, for responses that are not with their sockets yet. */
+  #heldBytes = 0
+  #waiting = 0
+
+  constructor(parts: FetchParts) {
+    const { metrics } = parts
+    this.#parts = parts
+    this.#messages = metrics.counter('robustmq_kafka_messages_sent_total', 'Messages in the batches that were sent to Kafka consumers.')
+    this.#bytes = metrics.counter('robustmq_kafka_record_bytes_sent_total', 'Bytes of the batches that were sent to Kafka consumers.')
+    metrics.gauge('robustmq_kafka_fetches_waiting', 'Fetches of Kafka consumers that wait for messages.', () => this.#waiting)
+  }
+
+  async answer(request: Request, call: Call): Promise<Response> {
+    // A request that goes on with a session names only what has changed.
+    if (request.session !== 0 && request.sessionEpoch > 0) return { error: KAFKA_ERROR.fetchSessionIdNotFound, topics: [] }
+    const { clock, lookup } = this.#parts
+    const untilMs = clock.monotonic() + Math.min(request.waitMsMax, WAIT_MS_MAX)
+    const byTopic = await lookup.find<Request['topics'][number]['partitions'][number], PartitionFetch | Result>(
+      request.topics,
+      call.caller,
+      (topic, wanted) => new PartitionFetch(this.#parts, topic, wanted),
+      (error, { index }) => ({ index, error, records: [] }),
+    )
+    const all = byTopic.flat()
+    const fetches = all.filter((one) => one instanceof PartitionFetch)
+    const room: ResponseRoom = { takenBytes: 0, bytesMax: 0 }
+    try {
+      await this.#catchUp(fetches, call.caller)
+      // An error is told at once.
+      await this.#gather(fetches, room, { ...request, bytesMin: fetches.length < all.length ? 0 : request.bytesMin }, call, untilMs)
+      const topics: Response['topics'][number][] = []
+      for (const [at, { name, id }] of request.topics.entries()) {
+        const partitions: Result[] = []
+        for (const one of byTopic[at] ?? []) partitions.push(one instanceof PartitionFetch ? await this.#resultOf(one, request, call) : one)
+        topics.push({ name, id, partitions })
+      }
+      return { topics }
+    } finally {
+      this.#heldBytes -= room.takenBytes
+    }
+  }
+
+  /** An offset beyond the end may come from a node that is ahead of this one. */
+  async #catchUp(fetches: readonly PartitionFetch[], caller: Caller): Promise<void> {
+    const ahead = fetches.filter(({ isBeyondEnd }) => isBeyondEnd)
+    if (ahead.length === 0) return
+    const code = await this.#parts.ends.catchUp(ahead).then(
+      () => KAFKA_ERROR.offsetOutOfRange,
+      (error: unknown) => codeOfFailure(error, caller),
+    )
+    for (const fetch of ahead) if (fetch.isBeyondEnd) fetch.error = code
+  }
+
+  async #gather(fetches: readonly PartitionFetch[], room: ResponseRoom, request: Request, call: Call, untilMs: number): Promise<void> {
+    const { caller } = call
+    const passedOver = this.#passedOver.get(caller)
+    const first = Math.max(
+      0,
+      fetches.findIndex(({ topic, index }) => topic.id === passedOver?.topicId && index === passedOver.index),
+    )
+    const inTurn = [...fetches.slice(first), ...fetches.slice(0, first)]
+    for (let hasWaited = false; ; hasWaited = true) {
+      if (hasWaited) this.#checkAgain(fetches, call)
+      await this.#readAll(inTurn, room, request.bytesMax, caller, untilMs)
+      const isFull = room.takenBytes > 0 && (room.takenBytes >= room.bytesMax || fetches.every((fetch) => fetch.isFull))
+      const isEnough = isFull || room.takenBytes >= request.bytesMin || fetches.some(({ error }) => error !== KAFKA_ERROR.none)
+      if (isEnough || caller.isClosed || this.#parts.clock.monotonic() >= untilMs) break
+      if (!fetches.some(({ isBehind }) => isBehind)) await this.#wait(fetches, caller, untilMs)
+    }
+    const next = inTurn.find(({ isFull, bytes }) => isFull && bytes === 0)
+    if (next === undefined) this.#passedOver.delete(caller)
+    else this.#passedOver.set(caller, { topicId: next.topic.id, index: next.index })
+  }
+
+  async #readAll(fetches: readonly PartitionFetch[], room: ResponseRoom, bytesMax: number, caller: Caller, untilMs: number): Promise<void> {
+    const before = room.takenBytes
+    const share = RESPONSE_BYTES.shareOfFree * (HELD_BYTES_MAX - this.#heldBytes)
+    room.bytesMax = Math.min(bytesMax, RESPONSE_BYTES.max, Math.max(RESPONSE_BYTES.min, Math.floor(share)))
+    const reserved = Math.max(0, room.bytesMax - before)
+    this.#heldBytes += reserved
+    for (const fetch of fetches) {
+      if (fetch.error !== KAFKA_ERROR.none || caller.isClosed) continue
+      try {
+        if (fetch.isBehind && !fetch.isBeforeFirst) await fetch.read(room, untilMs)
+        if (fetch.bytes === 0 && fetch.isBeforeFirst) fetch.error = KAFKA_ERROR.offsetOutOfRange
+        else if (fetch.isBeforeFirst) fetch.isFull = true
+      } catch (error) {
+        fetch.error = codeOfFailure(error, caller)
+      }
+    }
+    this.#heldBytes += room.takenBytes - before - reserved
+  }
+
+  /** Until a log grows, a topic goes, the time is up, or the connection ends. */
+  async #wait(fetches: readonly PartitionFetch[], caller: Caller, untilMs: number): Promise<void> {
+    const { clock, waiters } = this.#parts
+    let stop = (): void => {}
+    this.#waiting++
+    await new Promise<void>((wake) => {
+      const timer = clock.after(Math.ceil(untilMs - clock.monotonic()), wake)
+      const logs = fetches.filter(({ isFull }) => !isFull).map(({ topic, log }) => awaitedLogOf(topic, log))
+      const leave = waiters.add(logs, wake)
+      const forget = caller.whenClosed(wake)
+      stop = () => {
+        timer.cancel()
+        leave()
+        forget()
+      }
+    })
+    stop()
+    this.#waiting--
+  }
+
+  /** Topics, rights and the standing of the node may have changed during a wait. */
+  #checkAgain(fetches: readonly PartitionFetch[], { caller, version }: Call): void {
+    const gone = version >= FETCH_BY_ID_FROM ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition
+    let before: PartitionFetch | undefined
+    for (const fetch of fetches) {
+      const { id, name, filter } = fetch.topic
+      if (before?.topic === fetch.topic) fetch.error = before.error
+      else if (this.#parts.lookup.isCutOff) fetch.error = KAFKA_ERROR.notLeaderOrFollower
+      else if (this.#parts.topics.byId(id) === undefined) fetch.error = gone
+      else if (!caller.rights.mayRead(name, filter)) fetch.error = KAFKA_ERROR.topicAuthorizationFailed
+      before = fetch
+    }
+  }
+
+  async #resultOf(fetch: PartitionFetch, { isolation }: Request, { caller, version }: Call): Promise<Result> {
+    const { index } = fetch
+    const ends = fetch.error !== KAFKA_ERROR.none ? fetch.error : await fetch.ends().catch((error: unknown) => codeOfFailure(error, caller))
+    if (typeof ends === 'number') {
+      const isUnknownCode = ends === KAFKA_ERROR.storageError && version < STORAGE_ERROR_FROM
+      return { index, error: isUnknownCode ? KAFKA_ERROR.notLeaderOrFollower : ends, records: [] }
+    }
+    this.#messages.add(fetch.messages)
+    this.#bytes.add(fetch.bytes)
+    const { first, end } = ends
+    const aborted = isolation === READ_COMMITTED ? [] : null
+    return {
+      index,
+      error: KAFKA_ERROR.none,
+      highWatermark: end,
+      lastStableOffset: end,
+      firstOffset: first,
+      aborted,
+      records: fetch.pieces(),
+    }
+  }
+}

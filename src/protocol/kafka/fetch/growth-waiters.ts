@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fetches that wait for records, by the logs that they wait for.
+import type { EngineClient, LogId } from '#contract/client/engine-client'
+import type { PartitionClient } from '#contract/client/partition-client'
+import type { KafkaTopic } from '../topic/topic.ts'
+
+/** A log, or for a partition that has none yet, the id of its topic. */
+export type AwaitedLog = LogId | string
+
+/** Stands for the stripes of views that are made when they are first needed. */
+const LATE_STRIPE = 'stripe'
+
+export const awaitedLogOf = (topic: KafkaTopic, log: LogId | undefined): AwaitedLog =>
+  log ?? (topic.filter === undefined ? topic.id : LATE_STRIPE)
+
+export class GrowthWaiters {
+  readonly #partitions: Pick<PartitionClient, 'follow'>
+  readonly #store: Pick<EngineClient, 'describe'>
+  readonly #waiters = new Map<AwaitedLog, Set<() => void>>()
+  #isFollowing = false
+
+  constructor(partitions: Pick<PartitionClient, 'follow'>, store: Pick<EngineClient, 'describe'>) {
+    this.#partitions = partitions
+    this.#store = store
+  }
+
+  /** `wake` is called whenever one of the logs may have grown, until the returned function is called. */
+  add(logs: readonly AwaitedLog[], wake: () => void): () => void {
+    // A node without Kafka consumers does nothing for them.
+    if (!this.#isFollowing) this.#partitions.follow((log) => this.#grown(log))
+    this.#isFollowing = true
+    for (const log of logs) this.#waiters.set(log, (this.#waiters.get(log) ?? new Set<() => void>()).add(wake))
+    return () => {
+      for (const log of logs) {
+        const waiters = this.#waiters.get(log)
+        if (waiters?.delete(wake) === true && waiters.size === 0) this.#waiters.delete(log)
+      }
+    }
+  }
+
+  wakeAll(): void {
+    for (const log of this.#waiters.keys()) this.#wake(log)
+  }
+
+  #grown(log: LogId): void {
+    if (this.#waiters.size === 0) return
+    this.#wake(log)
+    const description = this.#store.describe(log)
+    if (description?.partition !== undefined) this.#wake(description.partition.topicId)
+    else if (description?.replicas !== undefined) this.#wake(LATE_STRIPE)
+  }
+
+  #wake(log: AwaitedLog): void {
+    const waiters = this.#waiters.get(log)
+    if (waiters !== undefined) for (const wake of waiters) wake()
+  }
+}

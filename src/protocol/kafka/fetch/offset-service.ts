@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// ListOffsets and OffsetForLeaderEpoch: places in partitions. An answer knows all that was acknowledged before the request, through whichever node.
+import type { RequestOf, ResponseOf } from '../codec/api.ts'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import type { Caller } from '../service.ts'
+import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import type { LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch-api.ts'
+import type { PartitionEnds } from './partition-ends.ts'
+import type { NamedTopic, PartitionLookup } from './partition-lookup.ts'
+import { codeOfFailure } from './read-failure.ts'
+import type { TimedOffset, TimeSearch } from './time-search.ts'
+
+export interface OffsetParts {
+  readonly topics: Pick<KafkaTopics, 'logOf'>
+  readonly lookup: PartitionLookup
+  readonly ends: PartitionEnds
+  readonly search: TimeSearch
+}
+
+/** What ListOffsets may ask for in place of a time. Nothing is in tiered storage, so -5, the last offset there, finds nothing. */
+const ASKED = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const
+
+interface Outcome {
+  readonly index: number
+  readonly error: KafkaError
+}
+
+export class OffsetService {
+  readonly #parts: OffsetParts
+
+  constructor(parts: OffsetParts) {
+    this.#parts = parts
+  }
+
+  async list({ topics }: RequestOf<typeof LIST_OFFSETS>, caller: Caller): Promise<ResponseOf<typeof LIST_OFFSETS>> {
+    return { topics: await this.#answerEach(topics, caller, (topic, { index, timeMs }) => this.#offsetAt(topic, index, timeMs)) }
+  }
+
+  /** What is committed is never taken back, so whatever epoch a client remembers goes on to the end of the log. */
+  async endOfEpoch(
+    { topics }: RequestOf<typeof OFFSET_FOR_LEADER_EPOCH>,
+    caller: Caller,
+  ): Promise<ResponseOf<typeof OFFSET_FOR_LEADER_EPOCH>> {
+    const { ends } = this.#parts
+    return {
+      topics: await this.#answerEach(topics, caller, async (topic, { index, leaderEpoch }) => ({
+        leaderEpoch,
+        endOffset: ends.ofLog(topic, index).end,
+      })),
+    }
+  }
+
+  async #answerEach<Partition extends { readonly index: number }, Found extends object>(
+    named: readonly NamedTopic<Partition>[],
+    caller: Caller,
+    find: (topic: KafkaTopic, partition: Partition) => Promise<Found | undefined>,
+  ): Promise<readonly { readonly name: string; readonly partitions: readonly (Outcome | (Outcome & Found))[] }[]> {
+    const { lookup, ends } = this.#parts
+    const byTopic = await lookup.find<Partition, Outcome | { topic: KafkaTopic; index: number; partition: Partition }>(
+      named,
+      caller,
+      (topic, partition) => ({ topic, index: partition.index, partition }),
+      (error, { index }) => ({ index, error }),
+    )
+    const known = byTopic.flat().filter((one) => 'topic' in one)
+    const failure = known.length === 0 ? undefined : await ends.catchUp(known).catch((error: unknown) => codeOfFailure(error, caller))
+    const topics = []
+    for (const [at, { name }] of named.entries()) {
+      const partitions: Outcome[] = []
+      for (const one of byTopic[at] ?? []) {
+        if (caller.isClosed) break
+        const found =
+          'error' in one
+            ? one.error
+            : (failure ?? (await find(one.topic, one.partition).catch((error: unknown) => codeOfFailure(error, caller))))
+        partitions.push({ index: one.index, ...(typeof found === 'number' ? { error: found } : { error: KAFKA_ERROR.none, ...found }) })
+      }
+      topics.push({ name, partitions })
+    }
+    return topics
+  }
+
+  async #offsetAt(topic: KafkaTopic, index: number, timeMs: number): Promise<Partial<TimedOffset> | undefined> {
+    const { topics, ends, search } = this.#parts
+    if (timeMs === ASKED.earliest || timeMs === ASKED.earliestLocal) return { offset: ends.ofLog(topic, index).first }
+    if (timeMs === ASKED.latest) return { offset: (await ends.of(topic, index)).end }
+    const log = topics.logOf(topic, index)
+    if (log === undefined) return undefined
+    if (timeMs === ASKED.newest) return await search.newest(topic, log)
+    return timeMs < 0 || timeMs > Number.MAX_SAFE_INTEGER ? undefined : await search.firstSince(topic, log, timeMs)
+  }
+}

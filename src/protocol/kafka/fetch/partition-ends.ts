@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// The first offset and the end offset of any partition, also of a view.
+import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
+import type { PartitionClient } from '#contract/client/partition-client'
+import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+
+export interface Ends {
+  readonly first: Position
+  /** Offset after the last message. The offsets of a view have gaps, so `end - first` is more than the number of its messages. */
+  readonly end: Position
+}
+
+export interface TopicPartition {
+  readonly topic: KafkaTopic
+  readonly index: number
+}
+
+const EMPTY: Ends = Object.freeze({ first: 0, end: 0 })
+
+export class PartitionEnds {
+  readonly #store: Pick<EngineClient, 'extent'>
+  readonly #partitions: Pick<PartitionClient, 'catchUp' | 'endOfMatching'>
+  readonly #topics: Pick<KafkaTopics, 'logOf'>
+
+  constructor(
+    store: Pick<EngineClient, 'extent'>,
+    partitions: Pick<PartitionClient, 'catchUp' | 'endOfMatching'>,
+    topics: Pick<KafkaTopics, 'logOf'>,
+  ) {
+    this.#store = store
+    this.#partitions = partitions
+    this.#topics = topics
+  }
+
+  /** As this node has the partition now. For a view it may reject as a read does. */
+  async of(topic: KafkaTopic, index: number): Promise<Ends> {
+    const log = this.#topics.logOf(topic, index)
+    if (log === undefined || topic.filter === undefined) return this.ofLog(topic, index)
+    const end = await this.#partitions.endOfMatching(log, topic.filter)
+    const { first } = this.#store.extent(log)
+    return { first, end: Math.max(first, end ?? 0) }
+  }
+
+  /** Without a wait. For a view this is the whole stripe, whose end may lie far behind its last message. */
+  ofLog(topic: KafkaTopic, index: number): Ends {
+    const log = this.#topics.logOf(topic, index)
+    return log === undefined ? EMPTY : this.#store.extent(log)
+  }
+
+  /** Resolves when this node has all that was committed to these partitions before the call. Rejects with notReady. */
+  async catchUp(partitions: readonly TopicPartition[]): Promise<void> {
+    const known = this.#logsOf(partitions)
+    await this.#partitions.catchUp([...known])
+    const learned = [...this.#logsOf(partitions)].filter((log) => !known.has(log))
+    if (learned.length > 0) await this.#partitions.catchUp(learned)
+  }
+
+  #logsOf(partitions: readonly TopicPartition[]): ReadonlySet<LogId> {
+    return new Set(partitions.flatMap(({ topic, index }) => this.#topics.logOf(topic, index) ?? []))
+  }
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+// What one fetch has gathered of one partition so far.
+import type { LoopShare } from '#base/loop-share'
+import type { Clock } from '#base/port/clock'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import { BATCH_AT, writeInt64 } from '../record/kafka-batch.ts'
+import type { ServedBatch } from '../record/view-batches.ts'
+import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import type { Ends, PartitionEnds } from './partition-ends.ts'
+import type { PartitionReader } from './partition-reader.ts'
+
+export interface ReadParts {
+  readonly clock: Pick<Clock, 'monotonic'>
+  readonly topics: Pick<KafkaTopics, 'logOf'>
+  readonly ends: PartitionEnds
+  readonly reader: PartitionReader
+  /** Reads from memory never wait, and a fetch may have many. */
+  readonly share: LoopShare
+}
+
+/** Of a whole response. */
+export interface ResponseRoom {
+  takenBytes: number
+  /** Only the first batch of a response may exceed it, or the limit of its partition. */
+  bytesMax: number
+}
+
+/** Smaller batches cost less to copy than to send each in two pieces. */
+const COPIED_BYTES_MAX = 8 * 1024
+const OFFSET_BYTES = BATCH_AT.length
+
+export class PartitionFetch {
+  readonly topic: KafkaTopic
+  readonly index: number
+  readonly offset: Position
+  error: KafkaError = KAFKA_ERROR.none
+  /** A batch was left out for want of room: nothing more is taken. */
+  isFull = false
+  bytes = 0
+  messages = 0
+  readonly #parts: ReadParts
+  readonly #bytesMax: number
+  readonly #batches: ServedBatch[] = []
+  /** Everything before it has been looked at. */
+  #next: Position
+
+  constructor(
+    parts: ReadParts,
+    topic: KafkaTopic,
+    wanted: { readonly index: number; readonly offset: Position; readonly bytesMax: number },
+  ) {
+    this.#parts = parts
+    this.topic = topic
+    this.index = wanted.index
+    this.offset = this.#next = wanted.offset
+    this.#bytesMax = wanted.bytesMax
+  }
+
+  get log(): LogId | undefined {
+    return this.#parts.topics.logOf(this.topic, this.index)
+  }
+
+  /** Whether `read` would have something to look at. */
+  get isBehind(): boolean {
+    return !this.isFull && this.#next < this.#extent.end
+  }
+
+  get isBeyondEnd(): boolean {
+    return this.offset > this.#extent.end
+  }
+
+  /** A view has gaps anyway, and its stripe loses old messages of other topics: who is before its first offset goes on from there (D-835). */
+  get isBeforeFirst(): boolean {
+    return this.offset < (this.topic.filter === undefined ? this.#extent.first : 0)
+  }
+
+  get #extent(): Ends {
+    return this.#parts.ends.ofLog(this.topic, this.index)
+  }
+
+  /** Takes what there is and fits. A search through messages that a view does not show ends at `untilMs`. Rejects as reads of the engine do. */
+  async read(room: ResponseRoom, untilMs: number): Promise<void> {
+    const { clock, reader, share } = this.#parts
+    const { log, topic, offset } = this
+    if (log === undefined) return
+    if (this.#next === offset) this.#next = reader.startOf(topic, log, offset)
+    while (this.isBehind) {
+      const bytesMax = Math.min(this.#bytesMax - this.bytes, room.bytesMax - room.takenBytes)
+      this.isFull = bytesMax <= 0 && room.takenBytes > 0
+      if (this.isFull) return
+      await share.enter()
+      const from = this.#next
+      const { batches, next } = await reader.read(topic, log, from, bytesMax)
+      // Retention has overtaken the consumer, which must not pass the gap without being told.
+      if (topic.filter === undefined && from < this.#extent.first) this.isFull = true
+      if (this.isFull || !batches.every((batch) => this.#take(batch, room))) return
+      this.#next = next
+      if (topic.filter !== undefined && this.bytes === 0) reader.noteEmpty(topic, log, offset, next)
+      if (batches.length === 0 && clock.monotonic() >= untilMs) return
+    }
+  }
+
+  /** Clients know that they have all when their next offset is the end: for a view that is never behind the last message that they can get. */
+  async ends(): Promise<Ends> {
+    const extent = this.#extent
+    if (this.topic.filter === undefined) return extent
+    const reached = this.#batches.at(-1)?.end ?? this.offset
+    const end = this.#next >= extent.end ? reached : Math.max(reached, (await this.#parts.ends.of(this.topic, this.index)).end)
+    return { first: Math.min(extent.first, end), end }
+  }
+
+  /** The batches with their offsets. Large ones are not copied: their first eight bytes are replaced by a piece of its own. */
+  pieces(): readonly Buffer[] {
+    const own = Buffer.allocUnsafe(this.#batches.reduce((sum, { bytes }) => sum + (isCopied(bytes) ? bytes.length : OFFSET_BYTES), 0))
+    const pieces: Buffer[] = []
+    let start = 0
+    let at = 0
+    for (const { bytes, baseOffset } of this.#batches) {
+      if (isCopied(bytes)) own.set(bytes, at)
+      writeInt64(own, baseOffset, at)
+      at += isCopied(bytes) ? bytes.length : OFFSET_BYTES
+      if (isCopied(bytes)) continue
+      pieces.push(own.subarray(start, at), bytes.subarray(OFFSET_BYTES))
+      start = at
+    }
+    if (at > start) pieces.push(own.subarray(start, at))
+    return pieces
+  }
+
+  /** False when there is no room for it. */
+  #take(batch: ServedBatch, room: ResponseRoom): boolean {
+    const { length } = batch.bytes
+    const fitsResponse = room.takenBytes + length <= room.bytesMax
+    if (room.takenBytes > 0 && (!fitsResponse || this.bytes + length > this.#bytesMax)) {
+      // Other partitions would be read only to find that their batches do not fit either.
+      if (!fitsResponse) room.bytesMax = room.takenBytes
+      this.isFull = true
+      return false
+    }
+    this.#batches.push(batch)
+    this.#next = batch.end
+    this.bytes += length
+    this.messages += batch.messages
+    room.takenBytes += length
+    return true
+  }
+}
+
+const isCopied = (bytes: Buffer): boolean => bytes.length <= COPIED_BYTES_MAX

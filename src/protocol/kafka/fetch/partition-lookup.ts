@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the partitions that a consumer names, or the code with which each is refused.
+import type { ClusterStanding } from '#contract/client/cluster-standing'
+import { NO_UUID } from '../codec/field.ts'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import type { Caller } from '../service.ts'
+import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
+import { codeOfFailure } from './read-failure.ts'
+
+/** A topic in a request: by its id, or without one by its name. */
+export interface NamedTopic<Partition extends { readonly index: number } = { readonly index: number }> {
+  readonly name: string
+  readonly id?: string
+  readonly partitions: readonly Partition[]
+}
+
+export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate'>
+
+export class PartitionLookup {
+  readonly #topics: FoundTopics
+  readonly #standing: Pick<ClusterStanding, 'hasMetadata'> | undefined
+
+  constructor(topics: FoundTopics, standing: Pick<ClusterStanding, 'hasMetadata'> | undefined) {
+    this.#topics = topics
+    this.#standing = standing
+  }
+
+  /** What this node has may be old: consumers are better off at another. */
+  get isCutOff(): boolean {
+    return this.#standing?.hasMetadata === false
+  }
+
+  /** For each topic and each of its partitions, in their order, what `found` or `refused` makes of it. */
+  async find<Partition extends { readonly index: number }, Result>(
+    named: readonly NamedTopic<Partition>[],
+    caller: Caller,
+    found: (topic: KafkaTopic, partition: Partition) => Result,
+    refused: (error: KafkaError, partition: Partition) => Result,
+  ): Promise<readonly (readonly Result[])[]> {
+    let failure: KafkaError | undefined = this.isCutOff ? KAFKA_ERROR.notLeaderOrFollower : undefined
+    const isKnown = (one: NamedTopic): boolean => one.partitions.every(({ index }) => hasPartition(this.#topicOf(one), index))
+    if (failure === undefined && !named.every(isKnown))
+      failure = await this.#topics.upToDate().then(
+        () => undefined,
+        (error: unknown) => codeOfFailure(error, caller),
+      )
+    return named.map((one) => {
+      const topic = this.#topicOf(one)
+      const refusal = this.#refusalOf(one, topic, caller, failure)
+      return one.partitions.map((partition) =>
+        refusal === undefined && hasPartition(topic, partition.index)
+          ? found(topic, partition)
+          : refused(refusal ?? failure ?? KAFKA_ERROR.unknownTopicOrPartition, partition),
+      )
+    })
+  }
+
+  /** A client without the right does not learn whether there is a topic of a name. */
+  #refusalOf(
+    named: NamedTopic,
+    topic: KafkaTopic | undefined,
+    { rights }: Caller,
+    failure: KafkaError | undefined,
+  ): KafkaError | undefined {
+    if (topic === undefined && isById(named)) return failure ?? KAFKA_ERROR.unknownTopicId
+    if (!rights.mayRead(topic?.name ?? named.name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
+    return this.isCutOff ? KAFKA_ERROR.notLeaderOrFollower : undefined
+  }
+
+  #topicOf(named: NamedTopic): KafkaTopic | undefined {
+    return isById(named) ? this.#topics.byId(named.id) : this.#topics.byName(named.name)
+  }
+}
+
+const isById = (named: NamedTopic): named is NamedTopic & { readonly id: string } => named.id !== undefined && named.id !== NO_UUID

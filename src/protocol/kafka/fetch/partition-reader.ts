@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads a partition as Kafka batches: those that its producers have sent, or for a view, those that are made of the matching MQTT messages.
+import type { Clock } from '#base/port/clock'
+import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { BATCH_AT } from '../record/kafka-batch.ts'
+import type { ServedBatch, ViewBatches } from '../record/view-batches.ts'
+import type { KafkaTopic } from '../topic/topic.ts'
+
+export interface Page {
+  /** The first one may begin before the offset that was asked for. */
+  readonly batches: readonly ServedBatch[]
+  /** Where to read on. */
+  readonly next: Position
+}
+
+/** Of one read of a view: its messages are converted without a pause. */
+const VIEW_READ = { bytesMax: 512 * 1024, recordsMax: 4096 } as const
+const SKIPS_MAX = 10_000
+
+export class PartitionReader {
+  readonly #clock: Pick<Clock, 'realtime'>
+  readonly #store: Pick<EngineClient, 'read'>
+  readonly #views: ViewBatches
+  readonly #cursor = new RecordCursor()
+  /**
+   * For an offset in a view, the position before which no message follows it. A consumer asks for the same offset until it gets a message, and a long
+   * run of other or expired messages is passed only if each fetch goes on where the last one has stopped.
+   */
+  readonly #skips = new Map<string, Position>()
+
+  constructor(clock: Pick<Clock, 'realtime'>, store: Pick<EngineClient, 'read'>, views: ViewBatches) {
+    this.#clock = clock
+    this.#store = store
+    this.#views = views
+  }
+
+  /** About `bytesMax`, and a batch more. A page may be empty before the end of the log. Rejects as reads of the engine do. */
+  async read({ id, name, filter }: KafkaTopic, log: LogId, from: Position, bytesMax: number): Promise<Page> {
+    if (filter === undefined) {
+      const { batches, next } = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: true })
+      return { batches: this.#payloadsOf(batches), next }
+    }
+    const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }
+    const { batches, next } = await this.#store.read(request)
+    const nowMs = this.#clock.realtime()
+    return { batches: batches.flatMap((batch) => this.#views.of(id, log, batch, nowMs)), next }
+  }
+
+  /** Where to begin to read for a consumer that asks for `offset`. */
+  startOf(topic: KafkaTopic, log: LogId, offset: Position): Position {
+    return topic.filter === undefined ? offset : (this.#skips.get(`${topic.id}/${log}/${offset}`) ?? offset)
+  }
+
+  /** A view has no message in [offset, next). */
+  noteEmpty(topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
+    if (this.#skips.size >= SKIPS_MAX) this.#skips.clear()
+    this.#skips.set(`${topic.id}/${log}/${offset}`, next)
+  }
+
+  #payloadsOf(batches: readonly RecordBatch[]): readonly ServedBatch[] {
+    const cursor = this.#cursor
+    const served: ServedBatch[] = []
+    for (const batch of batches) {
+      cursor.reset(batch)
+      while (cursor.next()) {
+        const bytes = batch.bytes.subarray(cursor.payloadStart, cursor.end)
+        served.push({
+          bytes,
+          baseOffset: cursor.position,
+          end: cursor.position + cursor.count,
+          messages: bytes.readInt32BE(BATCH_AT.count),
+        })
+      }
+    }
+    return served
+  }
+}

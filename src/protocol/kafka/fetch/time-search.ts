@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the first message of a partition that is not older than a time, exact to the message.
+import { isPlatformError } from '#base/error'
+import type { LoopShare } from '#base/loop-share'
+import type { Compression } from '#base/port/compression'
+import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
+import type { PartitionClient } from '#contract/client/partition-client'
+import { BATCH_AT, readInt64 } from '../record/kafka-batch.ts'
+import { KafkaRecordCursor } from '../record/kafka-record-cursor.ts'
+import type { ServedBatch } from '../record/view-batches.ts'
+import type { KafkaTopic } from '../topic/topic.ts'
+import type { PartitionReader } from './partition-reader.ts'
+
+export interface TimedOffset {
+  readonly offset: Position
+  readonly timeMs: number
+}
+
+export interface SearchParts {
+  readonly compression: Compression
+  readonly store: Pick<EngineClient, 'extent' | 'positionAt'>
+  readonly partitions: Pick<PartitionClient, 'packedAt' | 'endOfMatching'>
+  readonly reader: PartitionReader
+  readonly share: LoopShare
+}
+
+/** The first batch has the message nearly always, so a search begins with one and reads more only when it has to go on. */
+const FURTHER_READ_BYTES = 256 * 1024
+
+/** The methods resolve with undefined when there is no such message, and reject as reads of the engine do. */
+export class TimeSearch {
+  readonly #parts: SearchParts
+
+  constructor(parts: SearchParts) {
+    this.#parts = parts
+  }
+
+  async firstSince(topic: KafkaTopic, log: LogId, timeMs: number): Promise<TimedOffset | undefined> {
+    const { store, partitions, reader, share } = this.#parts
+    const start = topic.filter === undefined ? await partitions.packedAt(log, timeMs) : await store.positionAt(log, timeMs)
+    if (start === undefined) return undefined
+    const { first, end } = store.extent(log)
+    for (let from = Math.max(start, first), bytesMax = 1; from < end; bytesMax = FURTHER_READ_BYTES) {
+      await share.enter()
+      const { batches, next } = await reader.read(topic, log, from, bytesMax)
+      for (const batch of batches) {
+        const found = newestOf(batch) < timeMs ? undefined : this.#firstIn(batch, { offset: from, timeMs })
+        if (found !== undefined) return found
+      }
+      from = next
+    }
+    return undefined
+  }
+
+  /** The first of the messages with the highest time. */
+  async newest(topic: KafkaTopic, log: LogId): Promise<TimedOffset | undefined> {
+    const { store, partitions, reader } = this.#parts
+    const { filter } = topic
+    const end = filter === undefined ? undefined : await partitions.endOfMatching(log, filter)
+    const position = filter === undefined ? await partitions.packedAt(log, Number.POSITIVE_INFINITY) : end && end - 1
+    if (position === undefined) return undefined
+    const [batch] = (await reader.read(topic, log, Math.max(position, store.extent(log).first), 1)).batches
+    return batch && (await this.firstSince(topic, log, Math.max(0, newestOf(batch))))
+  }
+
+  /** Of a batch that can't be decoded, its beginning: a consumer that seeks must miss nothing. */
+  #firstIn(batch: ServedBatch, lowest: TimedOffset): TimedOffset | undefined {
+    try {
+      const records = new KafkaRecordCursor(this.#parts.compression, batch.bytes)
+      while (records.next()) {
+        const offset = batch.baseOffset + records.offsetDelta
+        if (offset >= lowest.offset && records.timeMs >= lowest.timeMs) return { offset, timeMs: records.timeMs }
+      }
+      return undefined
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return { offset: Math.max(batch.baseOffset, lowest.offset), timeMs: newestOf(batch) }
+    }
+  }
+}
+
+const newestOf = ({ bytes }: ServedBatch): number => readInt64(bytes, BATCH_AT.newestTime)

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// Whether a batch that a producer has sent may be stored, and what the log is told of it. Compressed records are looked at only where that can't be avoided (D-830).
+import { isPlatformError, messageOf } from '#base/error'
+import type { Ports } from '#base/port/ports'
+import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { CODEC } from '../record/compression/decompress.ts'
+import {
+  attributesOf,
+  BATCH_AT,
+  BATCH_ATTRIBUTE,
+  checksumOf,
+  codecOf,
+  KAFKA_HEADER_BYTES,
+  KAFKA_MAGIC,
+  NONE,
+  readInt64,
+  seal,
+  writeInt64,
+} from '../record/kafka-batch.ts'
+import { KafkaRecordCursor } from '../record/kafka-record-cursor.ts'
+import type { ProduceRules } from '../topic/topic.ts'
+import { BatchRefusal, NO_TRANSACTIONS } from './batch-refusal.ts'
+import type { Numbering } from './sequence-guard.ts'
+
+/** The most that librdkafka can be told to put into one. */
+const MESSAGES_MAX = 1_000_000
+/** Consumers that know no later version of Produce may not know zstd. */
+const ZSTD_VERSION_MIN = 7
+
+export type CheckPorts = Pick<Ports, 'clock' | 'compression'>
+
+/** Checks the batch, and makes its header what consumers will get, but for the base offset. `version`: of the request. */
+export function admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRules, version: number): PackedFields | BatchRefusal {
+  const refusal = checkFrame(batch, rules) ?? checkHeader(batch, version)
+  if (refusal !== undefined) return refusal
+  const statedMs = readInt64(batch, BATCH_AT.newestTime)
+  // Some clients leave the newest time out, and rely on the broker to find it.
+  const isRead = codecOf(batch) === CODEC.none || rules.isCompacted || statedMs < readInt64(batch, BATCH_AT.baseTime)
+  const foundMs = isRead ? checkRecords(ports, batch, rules) : statedMs
+  if (foundMs instanceof BatchRefusal) return foundMs
+  const newestMs = rules.hasAppendTime ? Math.floor(ports.clock.realtime()) : foundMs
+  if (!Number.isSafeInteger(newestMs)) return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, 'a timestamp is beyond 2^53 ms')
+  if (rules.hasAppendTime || newestMs !== statedMs) {
+    if (rules.hasAppendTime) batch.writeUInt16BE(attributesOf(batch) | BATCH_ATTRIBUTE.appendTime, BATCH_AT.attributes)
+    writeInt64(batch, newestMs, BATCH_AT.newestTime)
+    seal(batch)
+  }
+  batch.writeInt32BE(NONE, BATCH_AT.leaderEpoch)
+  return { count: batch.readInt32BE(BATCH_AT.count), newestMs: Math.max(0, newestMs), ...numberingOf(batch) }
+}
+
+const UNNUMBERED: Numbering = Object.freeze({ producer: NO_PRODUCER, producerEpoch: 0, firstSequence: 0 })
+
+/** Of any bytes that were sent as a batch. The producer is Kafka's plus one, since Kafka counts from 0. */
+export function numberingOf(batch: Buffer): Numbering {
+  const producer = batch.length < KAFKA_HEADER_BYTES ? NONE : readInt64(batch, BATCH_AT.producer)
+  if (producer < 0) return UNNUMBERED
+  const producerEpoch = batch.readInt16BE(BATCH_AT.producerEpoch)
+  return { producer: producer + 1, producerEpoch, firstSequence: batch.readInt32BE(BATCH_AT.firstSequence) }
+}
+
+const invalid = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.invalidRecord, why)
+const corrupt = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.corruptMessage, why)
+
+function checkFrame(batch: Buffer, { batchBytesMax }: ProduceRules): BatchRefusal | undefined {
+  if (batch.length <= BATCH_AT.magic) return invalid('a partition of the request has no batch')
+  if (batch[BATCH_AT.magic] !== KAFKA_MAGIC) return invalid('only batches of format 2 (Kafka 0.11 and later) are taken')
+  const length = BATCH_AT.leaderEpoch + batch.readInt32BE(BATCH_AT.length)
+  if (length < KAFKA_HEADER_BYTES || length > batch.length) return corrupt('the batch has not the length that it states')
+  if (length < batch.length) return invalid('a request may have only one batch for each partition')
+  if (length > batchBytesMax) {
+    const why = `the batch has more than ${batchBytesMax} bytes (max.message.bytes of the topic, or kafka.batch_bytes_max)`
+    return new BatchRefusal(KAFKA_ERROR.messageTooLarge, why)
+  }
+  return batch.readUInt32BE(BATCH_AT.crc) === checksumOf(batch) ? undefined : corrupt('the CRC of the batch does not match its content')
+}
+
+function checkHeader(batch: Buffer, version: number): BatchRefusal | undefined {
+  const attributes = attributesOf(batch)
+  if (attributes & BATCH_ATTRIBUTE.control) return invalid('clients may not write control batches')
+  if (attributes & BATCH_ATTRIBUTE.transactional) return NO_TRANSACTIONS
+  if (attributes & BATCH_ATTRIBUTE.appendTime)
+    return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, 'only the server may mark a batch as having the time of its append')
+  const codec = codecOf(batch)
+  if (codec > CODEC.zstd || (codec === CODEC.zstd && version < ZSTD_VERSION_MIN))
+    return new BatchRefusal(KAFKA_ERROR.unsupportedCompressionType, `version ${version} of Produce has no codec ${codec}`)
+  const count = batch.readInt32BE(BATCH_AT.count)
+  if (count < 1 || count !== batch.readInt32BE(BATCH_AT.lastOffsetDelta) + 1)
+    return invalid('the number of records in the batch does not fit its offsets')
+  if (count > MESSAGES_MAX) return new BatchRefusal(KAFKA_ERROR.messageTooLarge, `the batch has more than ${MESSAGES_MAX} messages`)
+  const producer = readInt64(batch, BATCH_AT.producer)
+  if (producer >= Number.MAX_SAFE_INTEGER) return invalid('the producer id is none that this server gives')
+  if (producer >= 0 && (batch.readInt16BE(BATCH_AT.producerEpoch) < 0 || batch.readInt32BE(BATCH_AT.firstSequence) < 0))
+    return invalid('a batch with a producer id needs an epoch and a sequence')
+  return undefined
+}
+
+/** Returns the newest time of a record. */
+function checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted }: ProduceRules): number | BatchRefusal {
+  let newestMs = NONE
+  try {
+    const records = new KafkaRecordCursor(compression, batch)
+    while (records.next()) {
+      if (isCompacted && records.key.isNull) return invalid('a compacted topic takes no message without a key')
+      newestMs = Math.max(newestMs, records.timeMs)
+      records.skipHeaders()
+    }
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return invalid(messageOf(error))
+  }
+  return newestMs
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// What producers are told of batches that are not stored. The code decides whether a client tries again, asks for metadata, or gives up.
+import { isPlatformError, messageOf } from '#base/error'
+import type { AppendOutcome } from '#contract/client/engine-client'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+
+export class BatchRefusal {
+  readonly error: KafkaError
+  /** For the client and the log of the node. */
+  readonly why: string
+
+  constructor(error: KafkaError, why: string) {
+    this.error = error
+    this.why = why
+  }
+}
+
+/** Of the codes that fit, this one makes every client give up at once. */
+export const NO_TRANSACTIONS = new BatchRefusal(
+  KAFKA_ERROR.transactionalIdAuthorizationFailed,
+  'this server has no transactions yet; leave transactional.id out',
+)
+
+/** The code for "not stored, try again", which every client knows. */
+const later = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, why)
+
+/** Of a failure that may pass. */
+export function notNow(error: unknown): BatchRefusal {
+  if (!isPlatformError(error)) throw error
+  return later(messageOf(error))
+}
+
+export const INVALID_ACKS = new BatchRefusal(KAFKA_ERROR.invalidRequiredAcks, 'acks is none of 0, 1 and -1')
+export const INVALID_NAME = new BatchRefusal(KAFKA_ERROR.unknownTopicOrPartition, 'no topic can have this name')
+export const NOT_ALLOWED = new BatchRefusal(KAFKA_ERROR.topicAuthorizationFailed, 'the client may not write to this topic')
+export const UNKNOWN_PARTITION = new BatchRefusal(KAFKA_ERROR.unknownTopicOrPartition, 'there is no such topic or partition')
+export const VIEW = new BatchRefusal(
+  KAFKA_ERROR.policyViolation,
+  'the topic is a view of MQTT messages; publish by MQTT, or to another topic',
+)
+export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this node is cut off from its cluster')
+export const NO_ROOM = later('the disk or the memory of this node is nearly full')
+export const NO_LOG = later('the log of the partition is not ready')
+export const OVERTAKING = later('an earlier batch of the producer was not stored, and has to come first')
+
+const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['reason'], BatchRefusal>> = {
+  busy: later('the log of the partition has no leader, or is busy'),
+  stopping: later('this node is stopping'),
+  'too-large': new BatchRefusal(KAFKA_ERROR.messageTooLarge, 'the batch is too large for the log'),
+  limit: new BatchRefusal(KAFKA_ERROR.policyViolation, 'the batch would exceed a limit of the log'),
+  invalid: new BatchRefusal(KAFKA_ERROR.invalidRecord, 'the batch does not fit the schema of its topic'),
+  removed: UNKNOWN_PARTITION,
+  sequence: new BatchRefusal(KAFKA_ERROR.outOfOrderSequenceNumber, 'its sequence does not follow the last one of the producer'),
+  'producer-epoch': new BatchRefusal(KAFKA_ERROR.invalidProducerEpoch, 'the producer has written with a later epoch'),
+}
+const OUTCOME_UNKNOWN = new BatchRefusal(KAFKA_ERROR.requestTimedOut, 'it is not known whether the log has stored it')
+
+/** The batches that follow one with these refusals are refused too, without the guard: for the same reason, or by a log that knows the producer. */
+export const LASTING: ReadonlySet<BatchRefusal> = new Set([
+  INVALID_ACKS,
+  INVALID_NAME,
+  NOT_ALLOWED,
+  VIEW,
+  REJECTIONS.sequence,
+  REJECTIONS['producer-epoch'],
+])
+
+export const refusalOf = (outcome: Exclude<AppendOutcome, { kind: 'appended' }>): BatchRefusal =>
+  outcome.kind === 'unknown' ? OUTCOME_UNKNOWN : REJECTIONS[outcome.reason]

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+// Produce: checks each batch and appends it, as it is, to the log of its partition. Whatever `acks` says, a batch is answered when it is committed.
+// The requests of a connection are appended in their order, also when an earlier one has to wait for its topic, its log or the end of an alarm.
+import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import type { Counter } from '#base/port/metrics'
+import type { Ports } from '#base/port/ports'
+import type { ClusterStanding } from '#contract/client/cluster-standing'
+import type { EngineClient, LogId } from '#contract/client/engine-client'
+import type { PackedFields } from '#contract/record/packed-record'
+import { RecordBatchBuilder } from '#contract/record/record-batch'
+import type { RequestOf, ResponseOf } from '../codec/api.ts'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { NONE } from '../record/kafka-batch.ts'
+import type { Call, Caller } from '../service.ts'
+import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
+import type { AlarmHold } from './alarm-hold.ts'
+import { admitBatch, numberingOf } from './batch-check.ts'
+import {
+  BatchRefusal,
+  CUT_OFF,
+  INVALID_ACKS,
+  INVALID_NAME,
+  LASTING,
+  NO_LOG,
+  NO_ROOM,
+  NOT_ALLOWED,
+  notNow,
+  OVERTAKING,
+  refusalOf,
+  UNKNOWN_PARTITION,
+  VIEW,
+} from './batch-refusal.ts'
+import type { PRODUCE } from './produce-api.ts'
+import { SequenceGuard } from './sequence-guard.ts'
+
+type Request = RequestOf<typeof PRODUCE>
+type Response = ResponseOf<typeof PRODUCE>
+type Result = Response['topics'][number]['partitions'][number]
+
+export interface ProduceParts {
+  readonly ports: Pick<Ports, 'clock' | 'compression' | 'metrics'>
+  readonly store: Pick<EngineClient, 'append' | 'extent'>
+  readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'>
+  readonly standing: Pick<ClusterStanding, 'hasMetadata'> | undefined
+  readonly alarms: AlarmHold
+}
+
+/** The batch of a request for one partition. */
+interface Entry {
+  readonly name: string
+  readonly index: number
+  readonly batch: Buffer
+  /** Known before the batch is looked at. */
+  refusal: BatchRefusal | undefined
+  /** What the client is told if it is answered now. */
+  result: Result
+}
+
+interface Connection {
+  readonly guard: SequenceGuard
+  /** Resolves when all requests so far are appended; undefined when they are. */
+  last: Promise<void> | undefined
+}
+
+/** Kafka's timeout is for replicas only, so clients that want no replicas may name a very short one. Here the write to the disk is inside it. */
+const TIMEOUT_MS = { min: 5_000, max: 300_000 } as const
+const EMPTY = Buffer.alloc(0)
+
+export class ProduceService {
+  readonly #parts: ProduceParts
+  readonly #connections = new WeakMap<Caller, Connection>()
+  readonly #builder = new RecordBatchBuilder()
+  readonly #messages: Counter
+  readonly #bytes: Counter
+  readonly #refused: Counter
+
+  constructor(parts: ProduceParts) {
+    const { metrics } = parts.ports
+    this.#parts = parts
+    this.#messages = metrics.counter('robustmq_kafka_messages_received_total', 'Messages of Kafka producers that were stored.')
+    this.#bytes = metrics.counter('robustmq_kafka_record_bytes_received_total', 'Bytes of the batches that Kafka producers have stored.')
+    this.#refused = metrics.counter(
+      'robustmq_kafka_batches_refused_total',
+      'Batches of Kafka producers that were not stored, or perhaps not.',
+    )
+  }
+
+  async answer(request: Request, call: Call): Promise<Response | undefined> {
+    const { ports } = this.#parts
+    const byTopic = entriesOf(request, call.caller)
+    const entries = byTopic.flatMap((topic) => topic.entries)
+    let expire = (): void => {}
+    const expired = new Promise<void>((resolve) => {
+      expire = resolve
+    })
+    const timer = ports.clock.after(Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max), expire)
+    await Promise.race([this.#store(entries, call, expired), expired])
+    timer.cancel()
+    if (request.acks !== 0)
+      return { topics: byTopic.map(({ name, entries }) => ({ name, partitions: entries.map(({ result }) => result) })) }
+    // The end of the connection is all that such a producer can notice.
+    if (entries.some(({ result }) => result.error !== KAFKA_ERROR.none)) call.caller.close('a batch with acks=0 was not stored')
+    return undefined
+  }
+
+  /** Resolves when every entry has its result. */
+  #store(entries: readonly Entry[], call: Call, expired: Promise<void>): Promise<void> {
+    const connection = this.#connectionOf(call.caller)
+    const isReady =
+      !this.#parts.alarms.isRaised && entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
+    if (isReady && connection.last === undefined) return new Promise((resolve) => this.#appendAll(entries, call, resolve))
+    const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, call.caller, expired), expired])
+    return new Promise((resolve, reject) => {
+      const last: Promise<void> = Promise.all([connection.last, prepared])
+        .then(() => {
+          if (connection.last === last) connection.last = undefined
+          this.#appendAll(entries, call, resolve)
+        })
+        .catch(reject)
+      connection.last = last
+    })
+  }
+
+  /** Looks topics up, makes logs, and waits for room. An entry for which that fails is given the reason. */
+  async #prepare(entries: readonly Entry[], caller: Caller, expired: Promise<void>): Promise<void> {
+    const { topics, alarms } = this.#parts
+    const open = entries.filter(({ refusal }) => refusal === undefined)
+    await alarms.lifted(caller, expired)
+    if (alarms.isRaised) return
+    const unknown = open.filter((entry) => this.#topicOf(entry) === undefined)
+    if (unknown.length > 0) {
+      const refusal = await topics.upToDate().then(() => UNKNOWN_PARTITION, notNow)
+      for (const entry of unknown) if (this.#topicOf(entry) === undefined) entry.refusal = refusal
+    }
+    const creations = open.map(async (entry) => {
+      const topic = this.#topicOf(entry)
+      if (topic === undefined || topic.filter !== undefined || topics.logOf(topic, entry.index) !== undefined) return
+      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, notNow)
+    })
+    await Promise.all(creations)
+  }
+
+  #appendAll(entries: readonly Entry[], call: Call, done: () => void): void {
+    const { guard } = this.#connectionOf(call.caller)
+    let left = entries.length + 1
+    const settle = (): void => {
+      if (--left === 0) done()
+    }
+    for (const entry of entries) {
+      const numbering = numberingOf(entry.batch)
+      const isInOrder = guard.admits(entry.name, entry.index, numbering)
+      const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, call, settle) : OVERTAKING)
+      if (refusal === undefined) continue
+      this.#refuse(entry, refusal, call.caller)
+      settle()
+    }
+    settle()
+  }
+
+  /** Calls `done` when the entry has its result, unless it returns a refusal. */
+  #append(entry: Entry, { caller, version }: Call, done: () => void): BatchRefusal | undefined {
+    const { ports, store, topics, standing, alarms } = this.#parts
+    const { index, batch } = entry
+    const topic = this.#topicOf(entry)
+    if (standing?.hasMetadata === false) return CUT_OFF
+    if (topic?.filter !== undefined) return VIEW
+    if (alarms.isRaised) return NO_ROOM
+    const log = topic && topics.logOf(topic, index)
+    if (topic === undefined || log === undefined) return NO_LOG
+    const fields = admitBatch(ports, batch, topic.rules, version)
+    if (fields instanceof BatchRefusal) return fields
+    this.#builder.appendPacked(this.#builder.topic(topic.name), fields, batch)
+    store.append(log, this.#builder.build(), (outcome) => {
+      if (outcome.kind === 'appended') this.#stored(entry, topic, log, fields, outcome.basePosition)
+      else this.#refuse(entry, refusalOf(outcome), caller)
+      done()
+    })
+    return undefined
+  }
+
+  #stored(entry: Entry, { rules }: KafkaTopic, log: LogId, { count, newestMs }: PackedFields, baseOffset: number): void {
+    const firstOffset = this.#parts.store.extent(log).first
+    entry.result = {
+      index: entry.index,
+      error: KAFKA_ERROR.none,
+      baseOffset,
+      appendTimeMs: rules.hasAppendTime ? newestMs : NONE,
+      firstOffset,
+    }
+    this.#messages.add(count)
+    this.#bytes.add(entry.batch.length)
+  }
+
+  #refuse(entry: Entry, refusal: BatchRefusal, caller: Caller): void {
+    const { name, index, batch } = entry
+    entry.result = { index, error: refusal.error, message: refusal.why }
+    this.#refused.add(1)
+    // The rights have logged their refusal themselves.
+    if (refusal !== NOT_ALLOWED)
+      caller.refused(`a batch of a Kafka producer was refused: ${refusal.why}`, { topic: name, partition: index })
+    if (LASTING.has(refusal) || this.#connectionOf(caller).guard.noteMissing(name, index, numberingOf(batch))) return
+    caller.close('too many of its batches were refused')
+  }
+
+  #topicOf({ name, index }: Entry): KafkaTopic | undefined {
+    const topic = this.#parts.topics.byName(name)
+    return hasPartition(topic, index) ? topic : undefined
+  }
+
+  #logOf(entry: Entry): LogId | undefined {
+    const topic = this.#topicOf(entry)
+    return topic && this.#parts.topics.logOf(topic, entry.index)
+  }
+
+  #connectionOf(caller: Caller): Connection {
+    let connection = this.#connections.get(caller)
+    if (connection === undefined) {
+      connection = { guard: new SequenceGuard(), last: undefined }
+      this.#connections.set(caller, connection)
+    }
+    return connection
+  }
+}
+
+function refusalOfTopic(name: string, acks: number, { rights }: Caller): BatchRefusal | undefined {
+  if (Math.abs(acks) > 1) return INVALID_ACKS
+  if (!KAFKA_TOPIC_NAME.test(name)) return INVALID_NAME
+  return rights.mayWrite(name) ? undefined : NOT_ALLOWED
+}
+
+function entriesOf({ acks, topics }: Request, caller: Caller): readonly { readonly name: string; readonly entries: readonly Entry[] }[] {
+  return topics.map(({ name, partitions }) => {
+    const refusal = refusalOfTopic(name, acks, caller)
+    const entries = partitions.map(({ index, records }) => ({
+      name,
+      index,
+      batch: records ?? EMPTY,
+      refusal,
+      result: { index, error: KAFKA_ERROR.requestTimedOut },
+    }))
+    return { name, entries }
+  })
+}

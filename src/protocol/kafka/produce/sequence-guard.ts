@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps the batches of an idempotent producer from overtaking one that was not stored. A log notices such a gap only when it knows the producer: it would store the
+// second batch of a new one, and refuse the first when that comes again (D-831).
+import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
+
+export type Numbering = Pick<PackedFields, 'producer' | 'producerEpoch' | 'firstSequence'>
+
+/**
+ * A producer has at most five requests under way, so only so many can follow a batch before it has heard of the refusal. After them the guard ends: the
+ * producer may have stored the batch through another node.
+ */
+const FOLLOWERS_MAX = 4
+const GAPS_MAX = 10_000
+
+interface Gap {
+  readonly missing: Numbering
+  followersLeft: number
+}
+
+/** Of one connection. */
+export class SequenceGuard {
+  /** By partition and producer. */
+  readonly #gaps = new Map<string, Gap>()
+
+  /** A batch was not stored, or perhaps not. False when there is no room to remember that. */
+  noteMissing(topic: string, partition: number, batch: Numbering): boolean {
+    if (batch.producer === NO_PRODUCER) return true
+    const key = keyOf(topic, partition, batch)
+    if (this.#gaps.has(key)) return true
+    if (this.#gaps.size >= GAPS_MAX) return false
+    this.#gaps.set(key, { missing: batch, followersLeft: FOLLOWERS_MAX })
+    return true
+  }
+
+  /** False for a batch that has to be refused, because an earlier one is missing. */
+  admits(topic: string, partition: number, batch: Numbering): boolean {
+    if (this.#gaps.size === 0) return true
+    const key = keyOf(topic, partition, batch)
+    const gap = this.#gaps.get(key)
+    if (gap === undefined) return true
+    const follows = batch.producerEpoch === gap.missing.producerEpoch && batch.firstSequence > gap.missing.firstSequence
+    if (follows && gap.followersLeft-- > 0) return false
+    this.#gaps.delete(key)
+    return true
+  }
+}
+
+const keyOf = (topic: string, partition: number, { producer }: Numbering): string => `${producer}/${partition}/${topic}`

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+// Where snappy, LZ4 and Zstandard write what they decompress: bytes of the input, and repetitions of earlier output. It grows with what is written, never with what the input announces.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+
+/** Shorter runs are copied faster byte by byte than by a call into native code. */
+const LOOPED_BYTES_MAX = 32
+const FIRST_BYTES_MIN = 1024
+
+/** Every method throws tooLarge when the output would exceed its limit. */
+export class Output {
+  readonly #bytesMax: number
+  #bytes: Buffer
+  #at = 0
+
+  constructor(expectedBytes: number, bytesMax: number) {
+    this.#bytesMax = bytesMax
+    this.#bytes = Buffer.allocUnsafe(Math.min(bytesMax, Math.max(FIRST_BYTES_MIN, expectedBytes)))
+  }
+
+  get size(): number {
+    return this.#at
+  }
+
+  /** Appends `length` bytes of `source` from `start` on. The caller has seen that they are there. */
+  literal(source: Uint8Array, start: number, length: number): void {
+    const bytes = this.#room(length)
+    const at = this.#at
+    if (length > LOOPED_BYTES_MAX) bytes.set(source.subarray(start, start + length), at)
+    else for (let done = 0; done < length; done++) bytes[at + done] = source[start + done] as number
+    this.#at = at + length
+  }
+
+  /** Appends `length` bytes that begin `distance` before the end; they may run into the bytes that this appends. Throws invalid. */
+  repeat(distance: number, length: number): void {
+    if (distance <= 0 || distance > this.#at) throw undecodable('a repetition begins outside of the content')
+    const bytes = this.#room(length)
+    const from = this.#at - distance
+    const end = this.#at + length
+    if (length <= LOOPED_BYTES_MAX) for (let at = this.#at; at < end; at++) bytes[at] = bytes[at - distance] as number
+    else for (let at = this.#at; at < end; at += at - from) bytes.copyWithin(at, from, Math.min(at, from + end - at))
+    this.#at = end
+  }
+
+  fill(byte: number, length: number): void {
+    this.#room(length).fill(byte, this.#at, this.#at + length)
+    this.#at += length
+  }
+
+  finish(): Buffer {
+    return this.#bytes.subarray(0, this.#at)
+  }
+
+  #room(length: number): Buffer {
+    const needed = this.#at + length
+    if (needed <= this.#bytes.length) return this.#bytes
+    if (needed > this.#bytesMax)
+      throw new PlatformError(ERROR_CODES.tooLarge, `the decompressed content has more than ${this.#bytesMax} bytes`)
+    const larger = Buffer.allocUnsafe(Math.min(this.#bytesMax, Math.max(needed, 2 * this.#bytes.length)))
+    this.#bytes.copy(larger, 0, 0, this.#at)
+    this.#bytes = larger
+    return larger
+  }
+}
+
+export const undecodable = (why: string): PlatformError => new PlatformError(ERROR_CODES.invalid, `compressed content is malformed: ${why}`)
+
+/** Throws invalid unless `length` bytes from `at` on lie before `end`. */
+export function requireBytes(at: number, length: number, end: number): void {
+  if (at + length > end) throw undecodable('it ends too early')
+}

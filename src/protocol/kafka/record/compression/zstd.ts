@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decompresses Zstandard frames (RFC 8878) without dictionaries. Their checksums are passed over: the CRC of the Kafka batch covers the same bytes.
+// All output stays in memory, so the size of the window does not matter. Why this is no package: D-833.
+//
+//   frame := magic u32 | descriptor u8 | [window u8] | [dictionary] | [content size] | block+ | [checksum u32]
+//   block := u24 (is last: 1 bit, kind: 2 bits, size) | bytes as they are, or one byte to repeat, or literals and sequences
+import { type Output, requireBytes, undecodable } from './output.ts'
+import { BackwardBits } from './zstd-bits.ts'
+import { type FseLimits, FseTable, readFseTable, tableOfOne } from './zstd-fse.ts'
+import { BLOCK_BYTES_MAX, type HuffmanTable, readLiterals } from './zstd-literals.ts'
+
+const MAGIC = 0xfd2fb528
+/** Of frames that hold no content; the low four bits are free. */
+const SKIPPABLE_MAGIC = 0x184d2a50
+const BLOCK = { raw: 0, repeated: 1, compressed: 2 } as const
+const MODE = { predefined: 0, oneSymbol: 1, described: 2, asBefore: 3 } as const
+/** Each may describe four tables in a few bytes. Encoders fill blocks of 128 KiB, or flush one for each of some hundred records. */
+const COMPRESSED_BLOCKS_MAX = 8192
+
+/** One of the three values of a sequence: its symbol stands for a base and a number of bits that add to it. */
+interface Alphabet extends FseLimits {
+  readonly predefined: FseTable
+  readonly bits: readonly number[]
+  readonly bases: readonly number[]
+}
+
+const times = (count: number, value: number): number[] => new Array<number>(count).fill(value)
+
+/** Each symbol goes on where the values of the one before it end. */
+function alphabet(accuracyMax: number, predefined: FseTable, firstValue: number, bits: readonly number[]): Alphabet {
+  const bases = bits.map((_, symbol) => bits.slice(0, symbol).reduce((base, count) => base + 2 ** count, firstValue))
+  return { accuracyMax, symbolMax: bits.length - 1, predefined, bits, bases }
+}
+
+const LITERAL_LENGTHS = alphabet(
+  9,
+  new FseTable(6, [4, 3, ...times(11, 2), ...times(3, 1), ...times(9, 2), 3, 2, ...times(5, 1), ...times(4, -1)]),
+  0,
+  [...times(16, 0), 1, 1, 1, 1, 2, 2, 3, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16],
+)
+const MATCH_LENGTHS = alphabet(9, new FseTable(6, [1, 4, 3, ...times(6, 2), ...times(37, 1), ...times(7, -1)]), 3, [
+  ...times(32, 0),
+  1,
+  1,
+  1,
+  1,
+  2,
+  2,
+  3,
+  3,
+  4,
+  4,
+  5,
+  7,
+  8,
+  9,
+  10,
+  11,
+  12,
+  13,
+  14,
+  15,
+  16,
+])
+const OFFSETS = alphabet(
+  8,
+  new FseTable(5, [...times(6, 1), 2, 2, 2, ...times(15, 1), ...times(5, -1)]),
+  1,
+  Array.from({ length: 32 }, (_, symbol) => symbol),
+)
+
+/** Throws invalid and tooLarge. */
+export function decodeZstd(input: Buffer, output: Output): void {
+  new ZstdDecoder(input, output).decode()
+}
+
+class ZstdDecoder {
+  readonly #input: Buffer
+  readonly #output: Output
+  #at = 0
+  #blocksLeft = COMPRESSED_BLOCKS_MAX
+  // What a block takes over from the earlier ones of its frame.
+  #code: HuffmanTable | undefined
+  readonly #tables = new Map<Alphabet, FseTable>()
+  #recent: [number, number, number] = [1, 4, 8]
+
+  constructor(input: Buffer, output: Output) {
+    this.#input = input
+    this.#output = output
+  }
+
+  decode(): void {
+    do {
+      const magic = this.#number(4)
+      if (magic === MAGIC) this.#frame()
+      else if (magic - (magic % 16) === SKIPPABLE_MAGIC) this.#take(this.#number(4))
+      else throw undecodable('no Zstandard frame begins here')
+    } while (this.#at < this.#input.length)
+  }
+
+  #frame(): void {
+    const descriptor = this.#number(1)
+    const isOneSegment = (descriptor & 0x20) !== 0
+    if (!isOneSegment) this.#take(1)
+    const dictionaryBytes = (1 << (descriptor & 3)) >>> 1
+    if (dictionaryBytes > 0 && this.#number(dictionaryBytes) !== 0) throw undecodable('a Zstandard frame needs a dictionary')
+    this.#take(descriptor >>> 6 === 0 ? Number(isOneSegment) : 1 << (descriptor >>> 6))
+    this.#code = undefined
+    this.#tables.clear()
+    this.#recent = [1, 4, 8]
+    for (let isLast = false; !isLast; ) {
+      const header = this.#number(3)
+      const kind = (header >>> 1) & 3
+      const size = header >>> 3
+      isLast = (header & 1) === 1
+      if (size > BLOCK_BYTES_MAX) throw undecodable('a Zstandard block is too large')
+      if (kind === BLOCK.raw) this.#output.literal(this.#input, this.#take(size), size)
+      else if (kind === BLOCK.repeated) this.#output.fill(this.#number(1), size)
+      else if (kind === BLOCK.compressed) this.#compressedBlock(this.#at + size)
+      else throw undecodable('a Zstandard block is of an unknown kind')
+    }
+    if (descriptor & 0x04) this.#take(4)
+  }
+
+  #compressedBlock(end: number): void {
+    requireBytes(end, 0, this.#input.length)
+    if (--this.#blocksLeft < 0) throw undecodable(`it has more than ${COMPRESSED_BLOCKS_MAX} Zstandard blocks`)
+    const literals = readLiterals(this.#input, this.#at, end, this.#code)
+    this.#code = literals.table
+    this.#at = literals.end
+    const first = this.#number(1)
+    const count = first < 128 ? first : first < 255 ? ((first - 128) << 8) + this.#number(1) : this.#number(2) + 0x7f00
+    const used = count === 0 ? 0 : this.#sequences(count, literals.bytes, end)
+    this.#output.literal(literals.bytes, used, literals.bytes.length - used)
+    this.#at = end
+  }
+
+  /** Writes `count` times some literals and a repetition. Returns how many literals that took. */
+  #sequences(count: number, literals: Buffer, end: number): number {
+    const modes = this.#number(1)
+    const literalTable = this.#table(LITERAL_LENGTHS, modes >>> 6, end)
+    const offsetTable = this.#table(OFFSETS, (modes >>> 4) & 3, end)
+    const matchTable = this.#table(MATCH_LENGTHS, (modes >>> 2) & 3, end)
+    const stream = new BackwardBits(this.#input, this.#at, end)
+    let literalState = stream.read(literalTable.accuracy)
+    let offsetState = stream.read(offsetTable.accuracy)
+    let matchState = stream.read(matchTable.accuracy)
+    let used = 0
+    for (let left = count; left > 0; left--) {
+      const offset = readValue(OFFSETS, offsetTable.symbolOf(offsetState), stream)
+      const matchLength = readValue(MATCH_LENGTHS, matchTable.symbolOf(matchState), stream)
+      const literalLength = readValue(LITERAL_LENGTHS, literalTable.symbolOf(literalState), stream)
+      requireBytes(used, literalLength, literals.length)
+      this.#output.literal(literals, used, literalLength)
+      used += literalLength
+      this.#output.repeat(this.#distance(offset, literalLength), matchLength)
+      if (left === 1) break
+      literalState = literalTable.next(literalState, stream)
+      matchState = matchTable.next(matchState, stream)
+      offsetState = offsetTable.next(offsetState, stream)
+    }
+    if (stream.left !== 0) throw undecodable('the sequences of a Zstandard block do not end with their stream')
+    return used
+  }
+
+  /** Offsets up to 3 choose among the recent distances; after no literals, the choice is one further (section 3.1.1.5). */
+  #distance(offset: number, literalLength: number): number {
+    const recent = this.#recent
+    const choice = offset > 3 ? -1 : literalLength === 0 ? offset : offset - 1
+    if (choice === 0) return recent[0]
+    const distance = choice < 0 ? offset - 3 : choice === 3 ? recent[0] - 1 : (recent[choice] as number)
+    if (choice !== 1) recent[2] = recent[1]
+    recent[1] = recent[0]
+    recent[0] = distance
+    return distance
+  }
+
+  #table(alphabet: Alphabet, mode: number, end: number): FseTable {
+    let table = mode === MODE.asBefore ? this.#tables.get(alphabet) : alphabet.predefined
+    if (mode === MODE.oneSymbol) {
+      const symbol = this.#number(1)
+      table = symbol <= alphabet.symbolMax ? tableOfOne(symbol) : undefined
+    } else if (mode === MODE.described) {
+      const read = readFseTable(this.#input, this.#at, end, alphabet)
+      table = read.table
+      this.#at = read.end
+    }
+    if (table === undefined) throw undecodable('a Zstandard block names a table that there is not')
+    this.#tables.set(alphabet, table)
+    return table
+  }
+
+  /** The next bytes, little-endian. */
+  #number(length: number): number {
+    return this.#input.readUIntLE(this.#take(length), length)
+  }
+
+  #take(length: number): number {
+    requireBytes(this.#at, length, this.#input.length)
+    this.#at += length
+    return this.#at - length
+  }
+}
+
+const readValue = ({ bases, bits }: Alphabet, symbol: number, stream: BackwardBits): number =>
+  (bases[symbol] as number) + stream.read(bits[symbol] as number)

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// Writes Kafka batches, uncompressed, one after the other. `kafka-batch` has the grammar.
+import { assert } from '#base/assert'
+import { BATCH_AT, BATCH_ATTRIBUTE, KAFKA_HEADER_BYTES, KAFKA_MAGIC, NONE, seal, writeInt64 } from './kafka-batch.ts'
+
+export type Header = readonly [name: string, value: Buffer | string | null]
+
+/** A larger buffer is given up with its batch: one large message must not cost its memory for ever. */
+const BUFFER_BYTES = 128 * 1024
+
+export class KafkaBatchWriter {
+  #bytes = Buffer.allocUnsafe(KAFKA_HEADER_BYTES)
+  #at = KAFKA_HEADER_BYTES
+  #count = 0
+  #baseOffset = 0
+  #lastOffset = 0
+  #baseMs = 0
+  #newestMs = 0
+
+  get count(): number {
+    return this.#count
+  }
+
+  /** Bytes so far. */
+  get size(): number {
+    return this.#at
+  }
+
+  /** Offsets rise, and may have gaps. `headers`: from `encodeHeaders`. */
+  add(offset: number, timeMs: number, key: Buffer | null, value: Buffer | null, headers: Buffer): void {
+    if (this.#count++ === 0) {
+      this.#baseOffset = offset
+      this.#baseMs = this.#newestMs = timeMs
+    }
+    this.#lastOffset = offset
+    this.#newestMs = Math.max(this.#newestMs, timeMs)
+    const timeDelta = timeMs - this.#baseMs
+    const offsetDelta = offset - this.#baseOffset
+    const length = 1 + varintSize(timeDelta) + varintSize(offsetDelta) + spanSize(key) + spanSize(value) + headers.length
+    const bytes = this.#room(varintSize(length) + length)
+    let at = writeVarint(bytes, length, this.#at)
+    bytes[at++] = 0
+    at = writeVarint(bytes, offsetDelta, writeVarint(bytes, timeDelta, at))
+    at = writeSpan(bytes, value, writeSpan(bytes, key, at))
+    bytes.set(headers, at)
+    this.#at = at + headers.length
+  }
+
+  /** The batch, in memory of its own; the writer is empty again. `isAppendTime`: the newest time is that at which all records were stored. */
+  finish(isAppendTime: boolean): Buffer {
+    assert(this.#count > 0, 'a Kafka batch that is written has a record')
+    const batch = Buffer.allocUnsafeSlow(this.#at)
+    this.#bytes.copy(batch, 0, 0, this.#at)
+    writeInt64(batch, this.#baseOffset, BATCH_AT.baseOffset)
+    batch.writeInt32BE(batch.length - BATCH_AT.leaderEpoch, BATCH_AT.length)
+    batch.writeInt32BE(NONE, BATCH_AT.leaderEpoch)
+    batch[BATCH_AT.magic] = KAFKA_MAGIC
+    batch.writeUInt16BE(isAppendTime ? BATCH_ATTRIBUTE.appendTime : 0, BATCH_AT.attributes)
+    batch.writeInt32BE(this.#lastOffset - this.#baseOffset, BATCH_AT.lastOffsetDelta)
+    writeInt64(batch, this.#baseMs, BATCH_AT.baseTime)
+    writeInt64(batch, this.#newestMs, BATCH_AT.newestTime)
+    // Producer, epoch and sequence are NONE.
+    batch.fill(0xff, BATCH_AT.producer, BATCH_AT.count)
+    batch.writeInt32BE(this.#count, BATCH_AT.count)
+    seal(batch)
+    if (this.#bytes.length > BUFFER_BYTES) this.#bytes = Buffer.allocUnsafe(BUFFER_BYTES)
+    this.#at = KAFKA_HEADER_BYTES
+    this.#count = 0
+    return batch
+  }
+
+  #room(length: number): Buffer {
+    if (this.#at + length <= this.#bytes.length) return this.#bytes
+    const larger = Buffer.allocUnsafe(Math.max(BUFFER_BYTES, 2 * this.#bytes.length, this.#at + length))
+    this.#bytes.copy(larger, 0, 0, this.#at)
+    this.#bytes = larger
+    return larger
+  }
+}
+
+/** The headers of a record with their count. Records with equal headers can share the result. */
+export function encodeHeaders(headers: readonly Header[]): Buffer {
+  const spans = headers.flat().map((part) => (typeof part === 'string' ? Buffer.from(part) : part))
+  const bytes = Buffer.allocUnsafe(spans.reduce((sum, span) => sum + spanSize(span), varintSize(headers.length)))
+  let at = writeVarint(bytes, headers.length, 0)
+  for (const span of spans) at = writeSpan(bytes, span, at)
+  return bytes
+}
+
+const zigzagOf = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
+
+function varintSize(value: number): number {
+  let size = 1
+  for (let rest = zigzagOf(value); rest > 0x7f; rest = Math.floor(rest / 128)) size++
+  return size
+}
+
+/** Returns where it ends. */
+function writeVarint(bytes: Buffer, value: number, start: number): number {
+  let at = start
+  let rest = zigzagOf(value)
+  for (; rest > 0x7f; rest = Math.floor(rest / 128)) bytes[at++] = (rest & 0x7f) | 0x80
+  bytes[at] = rest
+  return at + 1
+}
+
+const spanSize = (span: Buffer | null): number => (span === null ? 1 : varintSize(span.length) + span.length)
+
+function writeSpan(bytes: Buffer, span: Buffer | null, start: number): number {
+  if (span === null) return writeVarint(bytes, NONE, start)
+  const at = writeVarint(bytes, span.length, start)
+  bytes.set(span, at)
+  return at + span.length
+}

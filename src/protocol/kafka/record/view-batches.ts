@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stored MQTT messages as Kafka batches, for views: the topic is the key, the position the offset, and the time that of the append. What was made is kept for a
+// while, since several consumer groups read the same messages shortly after each other.
+import { must } from '#base/assert'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { encodeHeaders, KafkaBatchWriter } from './kafka-batch-writer.ts'
+import { headersOf, type PropertyCodec } from './property-mapping.ts'
+
+/** A Kafka batch on its way to a consumer. */
+export interface ServedBatch {
+  /** Shared with the log or with other consumers, so it is never changed. Its base offset may be any. */
+  readonly bytes: Buffer
+  readonly baseOffset: Position
+  /** Offset after its last one. */
+  readonly end: Position
+  readonly messages: number
+}
+
+interface Converted {
+  readonly batches: readonly ServedBatch[]
+  /** When the first of its messages expires. */
+  readonly untilMs: number
+  readonly sizeBytes: number
+}
+
+/** A batch ends at this size, so that the limits which consumers give can be kept. */
+const BATCH_BYTES = 32 * 1024
+const KEPT_BYTES_MAX = 16 * 1024 * 1024
+/** What a conversion that is kept takes beside its batches, about. */
+const OVERHEAD_BYTES = 512
+
+export class ViewBatches {
+  readonly #properties: PropertyCodec
+  readonly #keptBytesMax: number
+  readonly #cursor = new RecordCursor()
+  readonly #writer = new KafkaBatchWriter()
+  /** The oldest first. */
+  readonly #kept = new Map<string, Converted>()
+  #keptBytes = 0
+  /** Of the message before: most have the same as their neighbour. */
+  #last = { properties: Buffer.alloc(0), kind: -1, headers: Buffer.alloc(0) as Buffer }
+
+  constructor(properties: PropertyCodec, keptBytesMax = KEPT_BYTES_MAX) {
+    this.#properties = properties
+    this.#keptBytesMax = keptBytesMax
+  }
+
+  /** `batch`: as a read of `log` with the filter of the view has returned it. Messages that have expired at `nowMs` are left out; no batch is empty. */
+  of(viewId: string, log: LogId, batch: RecordBatch, nowMs: number): readonly ServedBatch[] {
+    this.#cursor.reset(batch)
+    this.#cursor.next()
+    const key = `${viewId}/${log}/${this.#cursor.position}/${batch.recordCount}`
+    const known = this.#kept.get(key)
+    if (known !== undefined && nowMs < known.untilMs) return known.batches
+    const converted = this.#convert(batch, nowMs)
+    this.#kept.set(key, converted)
+    this.#keptBytes += converted.sizeBytes - (known?.sizeBytes ?? 0)
+    if (this.#keptBytes > this.#keptBytesMax) this.#evict()
+    return converted.batches
+  }
+
+  /** A quarter at once: each walk over a Map passes the places of all that was deleted at its beginning. */
+  #evict(): void {
+    for (const [key, { sizeBytes }] of this.#kept) {
+      if (this.#keptBytes <= 0.75 * this.#keptBytesMax) return
+      this.#kept.delete(key)
+      this.#keptBytes -= sizeBytes
+    }
+  }
+
+  #convert(batch: RecordBatch, nowMs: number): Converted {
+    const cursor = this.#cursor
+    const writer = this.#writer
+    const { bytes, appendTimeMs } = batch
+    const keys = batch.topics.map((topic) => Buffer.from(topic))
+    const batches: ServedBatch[] = []
+    let untilMs = Number.POSITIVE_INFINITY
+    let baseOffset = 0
+    let end = 0
+    const finish = (): void => {
+      const messages = writer.count
+      if (messages > 0) batches.push({ bytes: writer.finish(true), baseOffset, end, messages })
+    }
+    cursor.reset(batch)
+    while (cursor.next()) {
+      if (cursor.expiryMs !== 0 && cursor.expiryMs <= nowMs) continue
+      if (cursor.expiryMs !== 0) untilMs = Math.min(untilMs, cursor.expiryMs)
+      if (writer.size + cursor.end - cursor.start > BATCH_BYTES) finish()
+      if (writer.count === 0) baseOffset = cursor.position
+      end = cursor.position + 1
+      const isTombstone = cursor.retain && cursor.payloadStart === cursor.end
+      const key = must(keys[cursor.topic], 'a record has a topic of its batch')
+      writer.add(
+        cursor.position,
+        appendTimeMs,
+        key,
+        isTombstone ? null : bytes.subarray(cursor.payloadStart, cursor.end),
+        this.#headers(bytes),
+      )
+    }
+    finish()
+    return { batches, untilMs, sizeBytes: batches.reduce((sum, { bytes }) => sum + bytes.length, OVERHEAD_BYTES) }
+  }
+
+  /** Of the current record. */
+  #headers(bytes: Buffer): Buffer {
+    const { headersStart, headersEnd, qos, retain } = this.#cursor
+    const kind = 2 * qos + Number(retain)
+    const last = this.#last
+    const isAsLong = last.kind === kind && last.properties.length === headersEnd - headersStart
+    if (isAsLong && (headersStart === headersEnd || last.properties.compare(bytes, headersStart, headersEnd) === 0)) return last.headers
+    const properties = Buffer.from(bytes.subarray(headersStart, headersEnd))
+    this.#last = { properties, kind, headers: encodeHeaders(headersOf(this.#properties.decode(properties), qos, retain)) }
+    return this.#last.headers
+  }
+}
