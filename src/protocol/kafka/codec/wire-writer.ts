@@ -41,7 +41,8 @@ export class WireWriter {
   }
 
   uuid(hex: string): void {
-    this.#at += this.#room(16).write(hex, this.#at, 16, 'hex')
+    this.#room(16).write(hex, this.#at, 16, 'hex')
+    this.#at += 16
   }
 
   /** A text that is too long for the protocol is cut: only one that repeats what a client has sent can be. */
@@ -64,7 +65,8 @@ export class WireWriter {
   /** They must not change afterwards. */
   raw(bytes: Buffer): void {
     if (bytes.length <= COPIED_BYTES_MAX) {
-      this.#at += bytes.copy(this.#room(bytes.length), this.#at)
+      bytes.copy(this.#room(bytes.length), this.#at)
+      this.#at += bytes.length
       return
     }
     this.#cut()
