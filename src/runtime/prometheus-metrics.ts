@@ -3,7 +3,7 @@
 // so that counting costs an addition; the library's own counter costs fifty times that.
 import * as prometheus from 'prom-client'
 import { assert } from '#base/assert'
-import type { Counter, Histogram, Metrics } from '#base/port/metrics'
+import type { Counter, Histogram, LabelledValue, Metrics } from '#base/port/metrics'
 import { exposeActiveResources } from './active-resources.ts'
 import { HistogramFamily } from './bucket-histogram.ts'
 import { openDescriptors } from './descriptors.ts'
@@ -48,6 +48,14 @@ export class PrometheusMetrics implements Metrics {
 
   gauge(name: string, help: string, read: () => number, labels: Labels = NO_LABELS): void {
     this.#declare(name.endsWith('_total') ? 'counter' : 'gauge', name, help, { labels, read })
+  }
+
+  gauges(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void {
+    function collect(this: prometheus.Gauge): void {
+      this.reset()
+      for (const { labels, value } of read()) this.set(labels, value)
+    }
+    new prometheus.Gauge({ name, help, labelNames, registers: [this.#registry], collect })
   }
 
   histogram(name: string, help: string, buckets: readonly number[], labels: Labels = NO_LABELS): Histogram {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Metrics that a test or a checker can read back.
-import type { Counter, Histogram, Metrics } from '#base/port/metrics'
+import type { Counter, Histogram, LabelledValue, Metrics } from '#base/port/metrics'
 
 export class SimMetrics implements Metrics {
   readonly #counts = new Map<string, number>()
   readonly #gauges = new Map<string, () => number>()
+  readonly #series = new Map<string, () => readonly LabelledValue[]>()
 
   counter(name: string, _help: string, labels?: Readonly<Record<string, string>>): Counter {
     const key = keyOf(name, labels)
@@ -13,6 +14,10 @@ export class SimMetrics implements Metrics {
 
   gauge(name: string, _help: string, read: () => number, labels?: Readonly<Record<string, string>>): void {
     this.#gauges.set(keyOf(name, labels), read)
+  }
+
+  gauges(name: string, _help: string, _labelNames: readonly string[], read: () => readonly LabelledValue[]): void {
+    this.#series.set(name, read)
   }
 
   /** Counts observations; their distribution is nobody's concern here. */
@@ -24,7 +29,8 @@ export class SimMetrics implements Metrics {
   /** Value of a counter or gauge, 0 when nothing has been counted. */
   value(name: string, labels?: Readonly<Record<string, string>>): number {
     const key = keyOf(name, labels)
-    return this.#gauges.get(key)?.() ?? this.#counts.get(key) ?? 0
+    const series = this.#series.get(name)?.() ?? []
+    return this.#gauges.get(key)?.() ?? series.find((one) => keyOf(name, one.labels) === key)?.value ?? this.#counts.get(key) ?? 0
   }
 
   #add(key: string, count: number): void {

@@ -10,11 +10,18 @@ export interface Histogram {
   observe(value: number, count?: number): void
 }
 
+export interface LabelledValue {
+  readonly labels: Readonly<Record<string, string>>
+  readonly value: number
+}
+
 /** Label names are fixed at creation and their values come from closed sets, so that cardinality is bounded. */
 export interface Metrics {
   counter(name: string, help: string, labels?: Readonly<Record<string, string>>): Counter
   /** `read` is called at each exposition. One whose name ends in `_total` only grows: it is shown as a counter. */
   gauge(name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>): void
+  /** A gauge whose series come and go. Their labels are of no closed set, so the caller bounds their number. Absent where nothing is scraped. */
+  gauges?(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void
   /** `buckets` are upper bounds, ascending, in the unit the name ends in. */
   histogram(name: string, help: string, buckets: readonly number[], labels?: Readonly<Record<string, string>>): Histogram
 }

@@ -25,6 +25,7 @@ export const NODE_PARTS = Object.freeze([
   'topics',
   'connectors',
   'kafkaBrokers',
+  'kafkaGroups',
 ] as const)
 export type NodePart = (typeof NODE_PARTS)[number]
 

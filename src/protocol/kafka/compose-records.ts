@@ -21,6 +21,7 @@ import type { KafkaTopics } from './topic/topic.ts'
 export interface RecordParts {
   readonly services: readonly Service[]
   readonly ends: PartitionEnds
+  readonly search: TimeSearch
 }
 
 export function composeRecords({ ports, shared, partitions, kv, standing, properties }: KafkaContext, topics: KafkaTopics): RecordParts {
@@ -38,7 +39,8 @@ export function composeRecords({ ports, shared, partitions, kv, standing, proper
     if (removed.length > 0) waiters.wakeAll()
   })
   const fetches = new FetchService({ clock, metrics, topics, ends, reader, share, lookup, waiters })
-  const offsets = new OffsetService({ topics, lookup, ends, search: new TimeSearch({ compression, store, partitions, reader, share }) })
+  const search = new TimeSearch({ compression, store, partitions, reader, share })
+  const offsets = new OffsetService({ topics, lookup, ends, search })
 
   const services = [
     serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true }),
@@ -47,5 +49,5 @@ export function composeRecords({ ports, shared, partitions, kv, standing, proper
     serve(LIST_OFFSETS, (request, { caller }) => offsets.list(request, caller)),
     serve(OFFSET_FOR_LEADER_EPOCH, (request, { caller }) => offsets.endOfEpoch(request, caller)),
   ]
-  return { services, ends }
+  return { services, ends, search }
 }

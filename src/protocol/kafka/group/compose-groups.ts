@@ -7,6 +7,11 @@ import type { KafkaContext } from '../context.ts'
 import type { Service } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { Coordinator } from './coordinator.ts'
+import type { GroupDirectory } from './group-directory.ts'
+import { AllGroups } from './operator/all-groups.ts'
+import { GroupMetrics } from './operator/group-metrics.ts'
+import { LagSurvey } from './operator/lag.ts'
+import { OwnGroups, type PartitionLooks } from './operator/own-groups.ts'
 import { adminServices } from './service/admin-services.ts'
 import { classicServices } from './service/classic-services.ts'
 import { consumerHeartbeatService } from './service/consumer-heartbeat.ts'
@@ -19,18 +24,24 @@ export interface GroupParts {
   /** To be started after topics and brokers, and before the listener. */
   readonly components: readonly Component[]
   readonly services: readonly Service[]
+  readonly directory: GroupDirectory
 }
 
-export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers): GroupParts {
-  if (!servesKafka(context)) return { components: [], services: [] }
-  const { ports } = context
+export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers, looks: PartitionLooks): GroupParts {
+  const { ports, nodes } = context
+  if (!servesKafka(context)) return { components: [], services: [], directory: new AllGroups(nodes, brokers, undefined) }
   const rebalances = ports.metrics.counter(
     'robustmq_kafka_group_rebalances_total',
     'Rebalances of the consumer groups that this node coordinates.',
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
   const coordinator = new Coordinator(context, brokers, topics, rebalances)
-  return { components: [coordinator], services: groupServices({ ports, coordinator, brokers, topics, commits }) }
+  const side: GroupSide = { ports, coordinator, brokers, topics, commits }
+  return {
+    components: [coordinator, new GroupMetrics(ports, coordinator, () => new LagSurvey(topics, looks.ends))],
+    services: groupServices(side),
+    directory: new AllGroups(nodes, brokers, new OwnGroups(side, looks)),
+  }
 }
 
 export const groupServices = (side: GroupSide): readonly Service[] => [

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// The groups of all nodes: a list is merged from the pages of the nodes, and a question about one group goes to its coordinator.
+import { compareKeys, mergePages, type PageOrder } from '#broker'
+import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
+import type { Brokers } from '../../cluster/brokers.ts'
+import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, OffsetReset } from '../group-directory.ts'
+import { failureOf, type OwnGroups, type OwnPage } from './own-groups.ts'
+
+/** A node that serves no Kafka clients answers undefined. */
+type Questions = {
+  page(after: string | undefined, limit: number, topic: string | undefined): Promise<OwnPage | undefined>
+  describe(name: string): Promise<GroupDescription | undefined>
+  resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[] | undefined>
+  delete(name: string): Promise<true | undefined>
+}
+
+const PAGE_MS = 5_000
+const ANSWER_MS = 15_000
+const ORDER: PageOrder<GroupSummary, string> = { placeOf: ({ name }) => name, compare: compareKeys, newer: (one) => one }
+
+export class AllGroups implements GroupDirectory {
+  readonly #nodes: PartOfNodes<Questions>
+  readonly #brokers: Brokers
+
+  constructor(nodes: EveryNode, brokers: Brokers, own: OwnGroups | undefined) {
+    this.#brokers = brokers
+    this.#nodes = nodes.share<Questions>('kafkaGroups', {
+      page: async (after, limit, topic) => await own?.page(after, limit, topic),
+      describe: async (name) => await own?.describe(name),
+      resetOffsets: async (name, reset) => await own?.resetOffsets(name, reset),
+      delete: async (name) => await own?.delete(name).then(() => true as const),
+    })
+  }
+
+  async page(after: string | undefined, limit: number, topic?: string): Promise<GroupPage> {
+    const { answers, missing } = await this.#nodes.all('page', [after, limit, topic], { withinMs: PAGE_MS })
+    const pages = answers.flatMap(({ node, value }) => (value === undefined ? [] : { ...value, node, entries: value.groups }))
+    const { entries, next } = mergePages(pages, limit, ORDER)
+    const partial = pages.filter(({ isWhole }) => !isWhole).map(({ node }) => node)
+    return { groups: entries, next, total: pages.reduce((sum, { total }) => sum + total, 0), missing: [...missing, ...partial] }
+  }
+
+  async describe(name: string): Promise<GroupDescription> {
+    return found(name, await this.#nodes.at(this.#brokers.pick(name), 'describe', [name], ANSWER_MS))
+  }
+
+  async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
+    return found(name, await this.#nodes.at(this.#brokers.pick(name), 'resetOffsets', [name, reset], ANSWER_MS))
+  }
+
+  async delete(name: string): Promise<void> {
+    found(name, await this.#nodes.at(this.#brokers.pick(name), 'delete', [name], ANSWER_MS))
+  }
+}
+
+function found<T>(name: string, answer: T | undefined): T {
+  if (answer === undefined) throw failureOf(name, KAFKA_ERROR.groupIdNotFound)
+  return answer
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Gauges of the groups that this node coordinates. They are measured in rounds, so a scrape only copies numbers.
+import type { Component } from '#base/component'
+import { isPlatformError } from '#base/error'
+import { LoopShare } from '#base/loop-share'
+import type { LabelledValue } from '#base/port/metrics'
+import type { Ports } from '#base/port/ports'
+import { Rounds } from '#base/rounds'
+import type { Coordinator } from '../coordinator.ts'
+import type { LagSurvey } from './lag.ts'
+
+const PAUSE_MS = 5_000
+/** Clients choose the names of groups, so the series are bounded: those with the most lag are shown. */
+const LAG_SERIES_MAX = 1000
+
+export class GroupMetrics implements Component {
+  readonly name = 'kafka group metrics'
+  readonly #coordinator: Coordinator
+  readonly #survey: () => LagSurvey
+  readonly #share: LoopShare
+  readonly #rounds: Rounds
+  #lags: readonly LabelledValue[] = []
+  #lagSum = 0
+
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, coordinator: Coordinator, survey: () => LagSurvey) {
+    this.#coordinator = coordinator
+    this.#survey = survey
+    this.#share = new LoopShare(clock)
+    this.#rounds = new Rounds(clock, PAUSE_MS, () => this.#measure())
+    const { groups } = coordinator
+    metrics.gauge('robustmq_kafka_groups', 'Consumer groups that this node coordinates.', () => groups.size)
+    metrics.gauge('robustmq_kafka_group_members', 'Members of the consumer groups that this node coordinates.', () =>
+      [...groups.values()].reduce((sum, { members }) => sum + members.size, 0),
+    )
+    metrics.gauge(
+      'robustmq_kafka_lag',
+      'Offsets by which the consumer groups that this node coordinates are behind, summed.',
+      () => this.#lagSum,
+    )
+    metrics.gauges?.(
+      'robustmq_kafka_group_lag',
+      `Offsets by which a consumer group is behind in a topic; the ${LAG_SERIES_MAX} largest of this node.`,
+      ['group', 'topic'],
+      () => this.#lags,
+    )
+  }
+
+  async start(): Promise<void> {
+    this.#rounds.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#rounds.stop()
+  }
+
+  /** When a log cannot be read, the figures of the last round stay. */
+  async #measure(): Promise<void> {
+    const survey = this.#survey()
+    const lags: LabelledValue[] = []
+    try {
+      for (const group of this.#coordinator.groups.values()) {
+        await this.#share.enter()
+        for (const [topic, value] of await survey.lagByTopic(group)) lags.push({ labels: { group: group.id, topic }, value })
+      }
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return
+    }
+    this.#lagSum = lags.reduce((sum, { value }) => sum + value, 0)
+    this.#lags = lags.sort((one, other) => other.value - one.value).slice(0, LAG_SERIES_MAX)
+  }
+}

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// How far groups are behind the ends of their partitions.
+import type { Ends, PartitionEnds } from '../../fetch/partition-ends.ts'
+import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
+import type { HeldGroup } from '../held-group.ts'
+
+/** Messages that retention has removed are no lag: nobody will read them. */
+export const lagOf = (offset: number, { first, end }: Ends): number => Math.max(0, end - Math.max(first, offset))
+
+/** One look at the partitions for many groups: each topic is asked once. The methods reject as reads of the engine do. */
+export class LagSurvey {
+  readonly #topics: KafkaTopics
+  readonly #ends: Pick<PartitionEnds, 'of'>
+  readonly #known = new Map<KafkaTopic, Promise<readonly Ends[]>>()
+
+  constructor(topics: KafkaTopics, ends: Pick<PartitionEnds, 'of'>) {
+    this.#topics = topics
+    this.#ends = ends
+  }
+
+  /** By partition. */
+  endsOf(topic: KafkaTopic): Promise<readonly Ends[]> {
+    const ends =
+      this.#known.get(topic) ?? Promise.all(Array.from({ length: topic.partitionCount }, (_, index) => this.#ends.of(topic, index)))
+    this.#known.set(topic, ends)
+    return ends
+  }
+
+  /** By the name of each topic for which the group has offsets. */
+  async lagByTopic({ offsets }: HeldGroup): Promise<ReadonlyMap<string, number>> {
+    const lags = new Map<string, number>()
+    for (const [id, partitions] of offsets.topics) {
+      const topic = this.#topics.byId(id)
+      if (topic === undefined) continue
+      const ends = await this.endsOf(topic)
+      let lag = 0
+      for (const [index, { offset }] of partitions) lag += lagOf(offset, ends[index] ?? { first: 0, end: 0 })
+      lags.set(topic.name, lag)
+    }
+    return lags
+  }
+}

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+// Answers an operator's questions about the groups that this node coordinates.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/loop-share'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.ts'
+import type { TimeSearch } from '../../fetch/time-search.ts'
+import type { Access } from '../coordinator.ts'
+import { CONSUMER_PROTOCOL_TYPE, decodeAssignment } from '../core/consumer-protocol.ts'
+import type { GroupDescription, GroupMember, GroupOffset, GroupPage, GroupSummary, OffsetReset, ResetTarget } from '../group-directory.ts'
+import type { HeldGroup } from '../held-group.ts'
+import { assignorOf, memberViews } from '../member-views.ts'
+import type { GroupSide } from '../service/group-side.ts'
+import { hasPartition } from '../service/named-topics.ts'
+import { LagSurvey, lagOf } from './lag.ts'
+
+export interface PartitionLooks {
+  readonly ends: Pick<PartitionEnds, 'of' | 'catchUp'>
+  readonly search: Pick<TimeSearch, 'firstSince'>
+}
+
+/** `isWhole`: false while some groups of the node could not be read. */
+export type OwnPage = Omit<GroupPage, 'missing'> & { readonly isWhole: boolean }
+
+export class OwnGroups {
+  readonly #side: GroupSide
+  readonly #looks: PartitionLooks
+  readonly #share: LoopShare
+
+  constructor(side: GroupSide, looks: PartitionLooks) {
+    this.#side = side
+    this.#looks = looks
+    this.#share = new LoopShare(side.ports.clock)
+  }
+
+  async page(after: string | undefined, limit: number, topic: string | undefined): Promise<OwnPage> {
+    const { coordinator, topics } = this.#side
+    const isWhole = await coordinator.takeUpAll()
+    const topicId = topics.byName(topic ?? '')?.id ?? ''
+    const all = [...coordinator.groups.values()].filter(({ offsets }) => topic === undefined || offsets.topics.has(topicId))
+    const following = all.filter(({ id }) => after === undefined || id > after).sort((one, other) => (one.id < other.id ? -1 : 1))
+    const survey = new LagSurvey(topics, this.#looks.ends)
+    const groups: GroupSummary[] = []
+    for (const group of following.slice(0, limit)) {
+      await this.#share.enter()
+      groups.push(await this.#summaryOf(group, survey))
+    }
+    return { groups, next: following.length > limit ? groups.at(-1)?.name : undefined, total: all.length, isWhole }
+  }
+
+  describe(name: string): Promise<GroupDescription> {
+    return this.#use(name, 'find', async (group) => {
+      const { topics } = this.#side
+      const survey = new LagSurvey(topics, this.#looks.ends)
+      const { generation, protocolType } = group.members
+      const assignor = assignorOf(group.members)
+      const members = memberViews(topics, group.members).map(({ memberId, instanceId, clientId, host, assignment }) => ({
+        memberId,
+        instanceId: instanceId ?? undefined,
+        clientId,
+        address: host.replace(/^\//, ''),
+        assignment: protocolType === CONSUMER_PROTOCOL_TYPE ? decodeAssignment(assignment) : [],
+      }))
+      const offsets = await this.#offsetsOf(group, members, survey)
+      return { ...(await this.#summaryOf(group, survey)), generation, assignor, members, offsets }
+    })
+  }
+
+  async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
+    const { ports, topics } = this.#side
+    await topics.upToDate()
+    const partitions = await this.#partitionsOf(name, reset)
+    await this.#looks.ends.catchUp(partitions)
+    const found: (TopicPartition & { readonly offset: number; readonly end: number })[] = []
+    for (const partition of partitions) found.push({ ...partition, ...(await this.#locate(partition, reset.to)) })
+    return await this.#use(name, 'create', async (group) => {
+      if (group.members.size > 0) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
+      const committedAtMs = ports.clock.realtime()
+      group.step(() => {
+        for (const { topic, index, offset } of found)
+          group.offsets.set(topic.id, index, { offset, leaderEpoch: -1, metadata: '', committedAtMs })
+      })
+      if (!(await group.saved())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
+      return found.map(({ topic, index, offset, end }) => ({
+        topic: topic.name,
+        partition: index,
+        offset,
+        committedAtMs,
+        end,
+        lag: end - offset,
+        memberId: undefined,
+      }))
+    })
+  }
+
+  async delete(name: string): Promise<void> {
+    const error = await this.#use(name, 'find', (group) => this.#side.coordinator.delete(group))
+    if (error !== KAFKA_ERROR.none) throw failureOf(name, error)
+  }
+
+  async #use<T>(name: string, access: Access, found: (group: HeldGroup) => T | Promise<T>): Promise<T> {
+    return await this.#side.coordinator.use(name, access, found, (error) => {
+      throw failureOf(name, error)
+    })
+  }
+
+  async #summaryOf(group: HeldGroup, survey: LagSurvey): Promise<GroupSummary> {
+    const { state, type, protocolType, size } = group.members
+    const lags = await survey.lagByTopic(group)
+    const lag = [...lags.values()].reduce((sum, each) => sum + each, 0)
+    return {
+      name: group.id,
+      state,
+      type,
+      protocolType,
+      coordinator: this.#side.brokers.self,
+      memberCount: size,
+      topics: [...lags.keys()].sort(),
+      lag,
+    }
+  }
+
+  async #offsetsOf({ offsets }: HeldGroup, members: readonly GroupMember[], survey: LagSurvey): Promise<readonly GroupOffset[]> {
+    const { topics } = this.#side
+    const owners = new Map<string, Map<number, string>>()
+    for (const { memberId, assignment } of members) {
+      for (const { name, partitions } of assignment) {
+        const ofTopic = owners.get(name) ?? new Map<number, string>()
+        owners.set(name, ofTopic)
+        for (const partition of partitions) ofTopic.set(partition, memberId)
+      }
+    }
+    const rows: GroupOffset[] = []
+    for (const topic of topics.all().filter(({ id, name }) => offsets.topics.has(id) || owners.has(name))) {
+      for (const [partition, ends] of (await survey.endsOf(topic)).entries()) {
+        const { offset, committedAtMs } = offsets.get(topic.id, partition) ?? {}
+        const memberId = owners.get(topic.name)?.get(partition)
+        const lag = offset === undefined ? undefined : lagOf(offset, ends)
+        if (offset !== undefined || memberId !== undefined)
+          rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, memberId })
+      }
+    }
+    return rows
+  }
+
+  async #partitionsOf(name: string, reset: OffsetReset): Promise<readonly TopicPartition[]> {
+    const { topics } = this.#side
+    const ids = reset.topic === undefined ? await this.#use(name, 'find', ({ offsets }) => new Set(offsets.topics.keys())) : undefined
+    const chosen = topics.all().filter((topic) => ids?.has(topic.id) ?? topic.name === reset.topic)
+    if (ids === undefined && chosen.length === 0) throw new PlatformError(ERROR_CODES.notFound, `there is no Kafka topic '${reset.topic}'`)
+    return chosen.flatMap((topic) => {
+      const indexes = [...new Set(reset.partitions ?? new Array(topic.partitionCount).keys())]
+      const { name: topicName } = topic
+      const missing = indexes.find((index) => !hasPartition(topic, index))
+      if (missing !== undefined) throw new PlatformError(ERROR_CODES.notFound, `the Kafka topic '${topicName}' has no partition ${missing}`)
+      return indexes.map((index) => ({ topic, index }))
+    })
+  }
+
+  async #locate({ topic, index }: TopicPartition, to: ResetTarget): Promise<{ readonly offset: number; readonly end: number }> {
+    const { first, end } = await this.#looks.ends.of(topic, index)
+    const log = this.#side.topics.logOf(topic, index)
+    if (to === 'earliest') return { offset: first, end }
+    if (to === 'latest' || log === undefined) return { offset: end, end }
+    const wanted = 'offset' in to ? to.offset : ((await this.#looks.search.firstSince(topic, log, to.timeMs))?.offset ?? end)
+    return { offset: Math.min(end, Math.max(first, wanted)), end }
+  }
+}
+
+export function failureOf(name: string, error: KafkaError): PlatformError {
+  if (error === KAFKA_ERROR.groupIdNotFound || error === KAFKA_ERROR.invalidGroupId)
+    return new PlatformError(ERROR_CODES.notFound, `there is no consumer group '${name}'`)
+  if (error === KAFKA_ERROR.nonEmptyGroup)
+    return new PlatformError(ERROR_CODES.conflict, `the consumer group '${name}' has members; stop them first`)
+  if (error === KAFKA_ERROR.policyViolation)
+    return new PlatformError(
+      ERROR_CODES.quotaExceeded,
+      `the consumer group '${name}' is not created: its node has kafka.groups_max of them`,
+    )
+  return new PlatformError(ERROR_CODES.notReady, `the consumer group '${name}' has no coordinator at the moment; try again`)
+}
