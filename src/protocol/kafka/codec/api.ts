@@ -4,7 +4,7 @@
 //   request  := size i32 | key i16 | version i16 | correlation id i32 | client id (length i16, UTF-8) | tags? | body
 //   response := size i32 | correlation id i32 | tags? | body                       tags: in flexible versions
 import { type Field, type ReadShape, type Shape, struct, type WrittenShape } from './field.ts'
-import { WireReader } from './wire-reader.ts'
+import { ELEMENTS_MAX, WireReader } from './wire-reader.ts'
 import { WireWriter } from './wire-writer.ts'
 
 export interface ApiRange {
@@ -16,6 +16,8 @@ export interface ApiRange {
   readonly advertisedFrom?: number
   /** Absent when no version is flexible. */
   readonly flexibleFrom?: number
+  /** Of all arrays of a request together, where each element is so much work that the usual limit would hold the loop for long. */
+  readonly elementsMax?: number
 }
 
 export interface Api<Request extends Shape = Shape, Response extends Shape = Shape> extends ApiRange {
@@ -62,6 +64,7 @@ export function readRequest<Request extends Shape, Response extends Shape>(
 ): ReadShape<Request> {
   reader.version = version
   reader.isFlexible = isFlexible(kind, version)
+  reader.elementsMax = kind.elementsMax ?? ELEMENTS_MAX
   reader.skipTags()
   return kind.request.read(reader)
 }

@@ -5,12 +5,15 @@ import { ERROR_CODES } from '#base/error-code'
 
 /** Elements of all arrays of one request together. Each becomes an object many times its size on the wire, and the answer has one for each. */
 export const ELEMENTS_MAX = 100_000
+/** Of a request that changes topics. */
+export const CHANGES_MAX = 10_000
 
 /** Every method throws invalid for bytes that can't be what is asked for, and tooLarge. */
 export class WireReader {
   readonly #bytes: Buffer
   #at: number
-  #elementsLeft = ELEMENTS_MAX
+  #elements = 0
+  elementsMax = ELEMENTS_MAX
   version = 0
   /** Lengths are variable integers, and structures end with tagged fields. */
   isFlexible = false
@@ -80,8 +83,9 @@ export class WireReader {
   }
 
   #spend(elements: number): void {
-    this.#elementsLeft -= elements
-    if (this.#elementsLeft < 0) throw new PlatformError(ERROR_CODES.tooLarge, `a request names more than ${ELEMENTS_MAX} things`)
+    this.#elements += elements
+    if (this.#elements > this.elementsMax)
+      throw new PlatformError(ERROR_CODES.tooLarge, `a request names more than ${this.elementsMax} things`)
   }
 
   #length(): number {

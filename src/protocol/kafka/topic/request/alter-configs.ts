@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // AlterConfigs, which replaces all settings of a topic, and IncrementalAlterConfigs, which changes those that it names.
+
 import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Rights, type Service, serve } from '../../service.ts'
 import { Refusal } from '../refusal.ts'
 import type { SettingChange } from '../setting/topic-settings.ts'
@@ -13,13 +15,13 @@ import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource
 const RESPONSE = { throttleMs: int32.or(0), resources: list({ error: int16, message: nullableString, type: int8, name: string }) }
 
 export const ALTER_CONFIGS = api(
-  { name: 'AlterConfigs', key: 33, versions: [0, 2], flexibleFrom: 2 },
+  { name: 'AlterConfigs', key: 33, versions: [0, 2], flexibleFrom: 2, elementsMax: CHANGES_MAX },
   { resources: list({ type: int8, name: string, settings: list({ name: string, value: nullableString }) }), validateOnly: bool.or(false) },
   RESPONSE,
 )
 
 export const INCREMENTAL_ALTER_CONFIGS = api(
-  { name: 'IncrementalAlterConfigs', key: 44, versions: [0, 1], flexibleFrom: 1 },
+  { name: 'IncrementalAlterConfigs', key: 44, versions: [0, 1], flexibleFrom: 1, elementsMax: CHANGES_MAX },
   {
     resources: list({ type: int8, name: string, settings: list({ name: string, operation: int8, value: nullableString }) }),
     validateOnly: bool.or(false),

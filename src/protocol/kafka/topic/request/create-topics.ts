@@ -3,6 +3,7 @@
 import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { notAuthorized, Refusal } from '../refusal.ts'
 import { checkName, type NewTopic } from '../topic-changes.ts'
@@ -14,7 +15,7 @@ import { checkManager, eachOnce, errorOf } from './outcomes.ts'
 const USUAL = -1
 
 export const CREATE_TOPICS = api(
-  { name: 'CreateTopics', key: 19, versions: [0, 7], flexibleFrom: 5 },
+  { name: 'CreateTopics', key: 19, versions: [0, 7], flexibleFrom: 5, elementsMax: CHANGES_MAX },
   {
     topics: list({
       name: string,
@@ -44,7 +45,7 @@ export const CREATE_TOPICS = api(
 )
 
 export const CREATE_PARTITIONS = api(
-  { name: 'CreatePartitions', key: 37, versions: [0, 3], flexibleFrom: 2 },
+  { name: 'CreatePartitions', key: 37, versions: [0, 3], flexibleFrom: 2, elementsMax: CHANGES_MAX },
   {
     topics: list({ name: string, partitionCount: int32, assignments: nullableList({ brokers: array(int32) }).or(null) }),
     timeoutMs: int32.or(60_000),

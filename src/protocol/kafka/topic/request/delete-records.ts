@@ -3,6 +3,7 @@
 import { api } from '../../codec/api.ts'
 import { int16, int32, int64, list, string } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { hasPolicy } from '../setting/topic-settings.ts'
@@ -10,7 +11,7 @@ import type { TopicSide } from '../topic-side.ts'
 import { checkManager } from './outcomes.ts'
 
 export const DELETE_RECORDS = api(
-  { name: 'DeleteRecords', key: 21, versions: [0, 2], flexibleFrom: 2 },
+  { name: 'DeleteRecords', key: 21, versions: [0, 2], flexibleFrom: 2, elementsMax: CHANGES_MAX },
   { topics: list({ name: string, partitions: list({ index: int32, offset: int64 }) }), timeoutMs: int32.or(60_000) },
   { throttleMs: int32.or(0), topics: list({ name: string, partitions: list({ index: int32, firstOffset: int64, error: int16 }) }) },
 )

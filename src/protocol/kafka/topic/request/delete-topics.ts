@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // DeleteTopics, by name or by id.
+
 import { api } from '../../codec/api.ts'
 import { array, int16, int32, list, NO_UUID, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Rights, type Service, serve } from '../../service.ts'
 import { Refusal, unknownTopicId } from '../refusal.ts'
 import type { TopicSide } from '../topic-side.ts'
@@ -10,7 +12,7 @@ import type { Topics } from '../topics.ts'
 import { checkManager, eachOnce, errorOf } from './outcomes.ts'
 
 export const DELETE_TOPICS = api(
-  { name: 'DeleteTopics', key: 20, versions: [0, 6], flexibleFrom: 4 },
+  { name: 'DeleteTopics', key: 20, versions: [0, 6], flexibleFrom: 4, elementsMax: CHANGES_MAX },
   {
     topics: list({ name: nullableString.or(null), id: uuid.or(NO_UUID) }).since(6, []),
     names: array(string).until(5, []),
