@@ -54,6 +54,9 @@ export interface Part {
   readonly mayImport: readonly string[]
 }
 
+/** What every part that answers Kafka requests stands on. */
+const KAFKA_GROUND = ['kafka/context.ts', 'kafka/service.ts', 'kafka/codec/']
+
 /** Order inside a layer. A layer that is not here has none. */
 export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   raft: [
@@ -164,6 +167,18 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'mqtt/retained/', mayImport: [] },
     { part: 'mqtt/topic/', mayImport: [] },
     { part: 'mqtt/codec/', mayImport: [] },
+    { part: 'kafka/', mayImport: ['*'] },
+    { part: 'kafka/connection/', mayImport: ['kafka/security/', 'kafka/cluster/', ...KAFKA_GROUND] },
+    { part: 'kafka/group/', mayImport: ['kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
+    { part: 'kafka/produce/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
+    { part: 'kafka/fetch/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
+    { part: 'kafka/topic/', mayImport: ['kafka/cluster/', ...KAFKA_GROUND] },
+    { part: 'kafka/security/', mayImport: KAFKA_GROUND },
+    { part: 'kafka/cluster/', mayImport: KAFKA_GROUND },
+    { part: 'kafka/context.ts', mayImport: ['kafka/record/'] },
+    { part: 'kafka/service.ts', mayImport: ['kafka/codec/'] },
+    { part: 'kafka/record/', mayImport: [] },
+    { part: 'kafka/codec/', mayImport: [] },
   ],
 }
 
