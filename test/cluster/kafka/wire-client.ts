@@ -49,11 +49,7 @@ export class WireClient {
     if (this.socket.destroyed) throw new Error('the connection was closed')
     const correlationId = this.send(api, request, version)
     const frame = await new Promise<Buffer>((resolve, reject) => this.#waiting.set(correlationId, { resolve, reject }))
-    const reader = new WireReader(frame, 4)
-    reader.version = version
-    reader.isFlexible = isFlexible(api, version)
-    if (api.key !== API_VERSIONS_KEY) reader.skipTags()
-    return api.response.read(reader)
+    return readResponse(api, version, frame)
   }
 
   /** Waits for no response. Returns the correlation id. */
@@ -62,19 +58,41 @@ export class WireClient {
     request: NoInfer<WrittenShape<Request>>,
     version = api.versions[1],
   ): number {
-    const writer = new WireWriter()
-    writer.int32(0)
-    writer.int16(api.key)
-    writer.int16(version)
-    writer.int32(++this.#correlationId)
-    writer.string('wire-client')
-    writer.version = version
-    writer.isFlexible = isFlexible(api, version)
-    writer.noTags()
-    api.request.write(writer, request)
-    const frame = Buffer.concat(writer.finish())
-    frame.writeInt32BE(frame.length - 4, 0)
-    this.socket.write(frame)
+    this.socket.write(requestFrame(api, request, { version, correlationId: ++this.#correlationId }))
     return this.#correlationId
   }
+}
+
+/** With its size. */
+export function requestFrame<Request extends Shape, Response extends Shape>(
+  api: Api<Request, Response>,
+  request: NoInfer<WrittenShape<Request>>,
+  { version, correlationId }: { readonly version: number; readonly correlationId: number },
+): Buffer {
+  const writer = new WireWriter()
+  writer.int32(0)
+  writer.int16(api.key)
+  writer.int16(version)
+  writer.int32(correlationId)
+  writer.string('wire-client')
+  writer.version = version
+  writer.isFlexible = isFlexible(api, version)
+  writer.noTags()
+  api.request.write(writer, request)
+  const frame = Buffer.concat(writer.finish())
+  frame.writeInt32BE(frame.length - 4, 0)
+  return frame
+}
+
+/** `frame`: without its size. */
+export function readResponse<Request extends Shape, Response extends Shape>(
+  api: Api<Request, Response>,
+  version: number,
+  frame: Buffer,
+): ReadShape<Response> {
+  const reader = new WireReader(frame, 4)
+  reader.version = version
+  reader.isFlexible = isFlexible(api, version)
+  if (api.key !== API_VERSIONS_KEY) reader.skipTags()
+  return api.response.read(reader)
 }

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which brokers clients are told of, while nodes stand still, die and come back.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
+import { freePortsFrom } from '../server-process.ts'
+import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
+import { WireClient } from './wire-client.ts'
+
+/** Asks until the node names these brokers. Resolves with the id of its cluster. */
+async function untilNamed(client: WireClient, ports: readonly number[]): Promise<string | null> {
+  for (;;) {
+    const { brokers, clusterId } = await client.call(METADATA, { topics: [] })
+    if (brokers.map(({ host, port }) => `${host}:${port}`).join() === ports.map((port) => `127.0.0.1:${port}`).join()) return clusterId
+    await new Promise((resolve) => setTimeout(resolve, 20))
+  }
+}
+
+test('a node that is paused or killed is not named any more, and is again when it is back', async (context) => {
+  const { cluster, kafkaPortOf } = await startKafkaCluster(context)
+  const [one, two, three] = [kafkaPortOf(1), kafkaPortOf(2), kafkaPortOf(3)]
+  const client = await WireClient.connect(context, one)
+  const clusterId = await untilNamed(client, [one, two, three])
+  const measured = async (what: string, ports: readonly number[]): Promise<void> => {
+    const beganMs = performance.now()
+    await untilNamed(client, ports)
+    context.diagnostic(`${what}: noticed after ${Math.round(performance.now() - beganMs)} ms`)
+  }
+  process.kill(cluster.process(2).pid, 'SIGSTOP')
+  await measured('paused', [one, three])
+  process.kill(cluster.process(2).pid, 'SIGCONT')
+  await measured('going on', [one, two, three])
+  await cluster.process(3).kill()
+  await measured('killed', [one, two])
+  await (await cluster.spawn(3)).untilReady()
+  assert.equal(await untilNamed(await WireClient.connect(context, three), [one, two, three]), clusterId)
+})
+
+test('a node with workers is one broker, at the address by which it was reached', async (context) => {
+  const settings = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`, 'mqtt.bind=0.0.0.0', 'security.allow_anonymous=true']
+  const { process: server, kafkaPort } = await startKafkaNode(context, { settings })
+  const { brokers, topics } = await (await WireClient.connect(context, kafkaPort)).call(METADATA, { topics: [{ name: 'orders' }] })
+  assert.deepEqual(brokers, [{ nodeId: 1, host: '127.0.0.1', port: kafkaPort, rack: null }])
+  assert.equal(topics[0]?.partitions[0]?.leader, 1)
+  assert.equal(await server.stop(), 0)
+})

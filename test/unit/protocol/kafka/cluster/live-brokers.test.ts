@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { loadConfig } from '#base/config/load'
+import type { Config } from '#base/config/schema'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { CryptoRandom } from '#runtime'
+import { addressFor, endpointsOf } from '../../../../../src/protocol/kafka/cluster/advertised.ts'
+import { LiveBrokers } from '../../../../../src/protocol/kafka/cluster/live-brokers.ts'
+import { nodeInCharge } from '../../../../../src/protocol/kafka/cluster/rendezvous.ts'
+import type { KafkaContext } from '../../../../../src/protocol/kafka/context.ts'
+import { HandClock } from '../../../hand-clock.ts'
+
+const load = (...settings: readonly string[]) => loadConfig({ settings: ['kafka.port=9092', ...settings] })
+
+function configOf(...settings: readonly string[]): Config {
+  const outcome = load('security.allow_anonymous=true', ...settings)
+  assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
+  return outcome.config
+}
+
+/** Nodes in one process. Those in `silent` neither hear nor are heard, and do not reach the metadata. */
+class Nodes {
+  readonly clock = new HandClock()
+  readonly silent = new Set<number>()
+  readonly withoutMetadata = new Set<number>()
+  readonly brokers = new Map<number, LiveBrokers>()
+  changes = 0
+  readonly #greeters = new Map<number, (greeting: unknown) => Promise<unknown>>()
+  readonly #entries = new Map<string, string>()
+
+  static async start(): Promise<Nodes> {
+    const nodes = new Nodes()
+    for (const node of [1, 2, 3]) await nodes.add(node)
+    nodes.changes = 0
+    return nodes
+  }
+
+  /** What each node takes for live. */
+  get views(): readonly string[] {
+    return [...this.brokers.values()].map(({ live }) => live.join(''))
+  }
+
+  async add(self: number, ...settings: readonly string[]): Promise<void> {
+    const config = configOf(...settings)
+    const { withoutMetadata } = this
+    const add = async (name: string, value: string) => Boolean(this.#entries.set(name, value))
+    const get = async () => (this.silent.has(self) ? Promise.reject(new PlatformError(ERROR_CODES.unreachable, 'cut off')) : {})
+    const share = (_part: string, { greet }: { greet(greeting: unknown): Promise<unknown> }) => {
+      this.#greeters.set(self, greet)
+      return { all: (_question: string, [greeting]: readonly unknown[]) => this.#greetAll(self, greeting) }
+    }
+    const brokers = new LiveBrokers({
+      config: () => config,
+      ports: { clock: this.clock, random: new CryptoRandom(), network: {}, logger: { log: () => {} }, crash: assert.fail },
+      nodes: { self, share },
+      tables: { table: () => ({ entries: this.#entries, follow: async () => {}, add }) },
+      kv: { get },
+      standing: {
+        get hasMetadata() {
+          return !withoutMetadata.has(self)
+        },
+      },
+    } as unknown as KafkaContext)
+    this.brokers.set(self, brokers)
+    brokers.follow(() => this.changes++)
+    await brokers.start()
+    if (config.roles.includes('broker')) await brokers.announce(true)
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (let left = ms; left > 0; left -= 100) {
+      this.clock.pass(100)
+      await setImmediate()
+    }
+  }
+
+  async #greetAll(from: number, greeting: unknown) {
+    const heard = [...this.#greeters].filter(([node]) => node === from || !(this.silent.has(node) || this.silent.has(from)))
+    const answers = await Promise.all(heard.map(async ([node, greet]) => ({ node, value: await greet(greeting) })))
+    if (heard.length < this.#greeters.size) await new Promise<void>((resolve) => this.clock.after(1000, resolve))
+    return { answers }
+  }
+}
+
+describe('live brokers', () => {
+  test('nodes know each other when they have started, and have one cluster id', async () => {
+    const { views, brokers } = await Nodes.start()
+    assert.deepEqual(views, ['123', '123', '123'])
+    const ids = new Set([...brokers.values()].map(({ clusterId }) => clusterId))
+    assert.match([...ids].join(), /^[\w-]{22}$/)
+  })
+
+  test('a node that is silent for a second stays', async () => {
+    const nodes = await Nodes.start()
+    nodes.silent.add(3)
+    await nodes.pass(1000)
+    nodes.silent.clear()
+    await nodes.pass(5000)
+    assert.equal(nodes.changes, 0)
+  })
+
+  test('a node that is cut off is dropped by the others, drops none of them, and comes back', async () => {
+    const nodes = await Nodes.start()
+    nodes.silent.add(3)
+    await nodes.pass(2300)
+    assert.deepEqual(nodes.views, ['12', '12', '123'])
+    nodes.withoutMetadata.add(3)
+    await nodes.pass(1500)
+    assert.deepEqual(nodes.views, ['12', '12', '12'])
+    nodes.silent.clear()
+    nodes.withoutMetadata.clear()
+    await nodes.pass(400)
+    assert.deepEqual(nodes.views, ['123', '123', '123'])
+  })
+
+  test('a node that stops is dropped at once, and an older reply of it does not bring it back', async () => {
+    const nodes = await Nodes.start()
+    nodes.silent.add(2)
+    await nodes.pass(400)
+    const leaving = nodes.brokers.get(3)?.announce(false)
+    await nodes.brokers.get(3)?.stop()
+    for (let step = 0; step < 12; step++) {
+      assert.equal(nodes.views[0], '12')
+      await nodes.pass(100)
+    }
+    await leaving
+  })
+
+  test('a node without the role of a broker knows the brokers, and is none', async () => {
+    const nodes = await Nodes.start()
+    await nodes.add(4, 'roles=meta,engine', 'meta_addrs=1=127.0.0.1:1228')
+    assert.deepEqual(nodes.views, ['123', '123', '123', '123'])
+  })
+
+  test('keys are spread evenly, and only those of a node that goes move', () => {
+    const keys = Array.from({ length: 3000 }, (_, at) => `group-${at}`)
+    const nodes = [1, 2, 65_537]
+    for (const node of nodes) assert.ok(Math.abs(keys.filter((key) => nodeInCharge(nodes, key) === node).length - 1000) < 100)
+    for (const key of keys) assert.ok([2, nodeInCharge([1, 65_537], key)].includes(nodeInCharge(nodes, key)))
+  })
+})
+
+describe('where clients are sent', () => {
+  const TLS = ['tls.cert=a', 'tls.key=b', 'kafka.tls_port=9093']
+  for (const [settings, isTls, bySelf, byOthers] of [
+    [[], false, '127.0.0.1:9092', '127.0.0.1:9092'],
+    [['mqtt.bind=0.0.0.0'], false, 'reached:9092', 'reached:9092'],
+    [['kafka.bind=::', 'node_ip=192.0.2.1'], false, 'reached:9092', '192.0.2.1:9092'],
+    [['mqtt.bind=0.0.0.0', 'kafka.bind=192.0.2.2', 'node_ip=192.0.2.1'], false, '192.0.2.2:9092', '192.0.2.2:9092'],
+    [['kafka.advertised_address=[2001:db8::1]:19092'], false, '2001:db8::1:19092', '2001:db8::1:19092'],
+    [[...TLS, 'kafka.advertised_address=a.example:19092'], true, 'a.example:9093', 'a.example:9093'],
+    [[...TLS, 'kafka.advertised_tls_address=b.example:443'], true, 'b.example:443', 'b.example:443'],
+  ] as const) {
+    test(`with [${settings.join(', ')}]`, () => {
+      const told = (['self', 'others'] as const).map((teller) =>
+        addressFor({ isTls, localHost: 'reached' }, 1, endpointsOf(configOf(...settings), teller)),
+      )
+      assert.deepEqual(
+        told.map(({ host, port }) => `${host}:${port}`),
+        [bySelf, byOthers],
+      )
+    })
+  }
+
+  for (const [setting, path] of [
+    ['kafka.advertised_address=0.0.0.0:9092', 'kafka.advertised_address'],
+    ['kafka.advertised_address=PLAINTEXT://a:9092', 'kafka.advertised_address'],
+    ['kafka.bind=0.0.0.0', 'kafka.bind'],
+    ['kafka.port=1883', 'kafka.port'],
+    ['kafka.tls_port=9093', 'kafka.tls_port'],
+  ] as const) {
+    test(`${setting} is refused`, () => {
+      const outcome = load(setting)
+      assert.deepEqual(outcome.kind === 'refused' && outcome.problems.map((problem) => problem.path), [path])
+    })
+  }
+})

@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+// Kafka connections without sockets: real users and rules, a clock that is moved by hand, and services that answer when the test says so.
+import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
+import { loadConfig } from '#base/config/load'
+import { LoopShare } from '#base/loop-share'
+import type { Metrics } from '#base/port/metrics'
+import type { Channel } from '#base/port/network'
+import { DeadlineWheel, RefusalLog, Security, type SecuritySettings, securitySettings } from '#broker'
+import { CryptoRandom, NodeHashing, NodeSources } from '#runtime'
+import { createSecurityMetrics } from '../../../../../src/broker/metric/security-metrics.ts'
+import { type Api, api } from '../../../../../src/protocol/kafka/codec/api.ts'
+import { bytes, int32, type ReadShape, type Shape, type WrittenShape } from '../../../../../src/protocol/kafka/codec/field.ts'
+import { type ConnectionGround, KafkaConnection } from '../../../../../src/protocol/kafka/connection/connection.ts'
+import { createConnectionMetrics } from '../../../../../src/protocol/kafka/connection/connection-metrics.ts'
+import { Dispatcher } from '../../../../../src/protocol/kafka/connection/dispatcher.ts'
+import { Frames } from '../../../../../src/protocol/kafka/connection/frames.ts'
+import { MemoryRoom } from '../../../../../src/protocol/kafka/connection/memory-room.ts'
+import { describeAcls } from '../../../../../src/protocol/kafka/security/describe-acls.ts'
+import { serve } from '../../../../../src/protocol/kafka/service.ts'
+import { readResponse, requestFrame } from '../../../../cluster/kafka/wire-client.ts'
+import { NO_FILES } from '../../../../sim/no-files.ts'
+import { HandClock } from '../../../hand-clock.ts'
+
+/** Like Produce: overlaps, and is answered when the test takes it from `stores`. */
+export const STORE = api({ name: 'Store', key: 0, versions: [0, 0] }, { payload: bytes }, {})
+/** Like Fetch: is answered with so many bytes, or for 0 not before its connection ends. */
+export const READ = api({ name: 'Read', key: 1, versions: [0, 0] }, { count: int32 }, { payload: bytes })
+/** Takes a millisecond. */
+export const WORK = api({ name: 'Work', key: 2, versions: [0, 0] }, {}, {})
+
+export const MIB = 1024 * 1024
+const NO_METRICS: Metrics = { counter: () => ({ add: () => {} }), gauge: () => {}, histogram: () => ({ observe: () => {} }) }
+
+export function settingsOf(table: Readonly<Record<string, unknown>>): SecuritySettings {
+  const outcome = loadConfig({ file: { name: 'test.toml', text: '', table } })
+  assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
+  return securitySettings(outcome.config)
+}
+
+export class ConnectionRig {
+  readonly clock = new HandClock()
+  readonly lines: string[] = []
+  readonly stores: (() => void)[] = []
+  readonly ground: ConnectionGround
+  workCount = 0
+
+  /** `table`: the configuration file. */
+  constructor(table: Readonly<Record<string, unknown>> = {}) {
+    const { clock } = this
+    const logger = { log: (_level: string, line: string) => void this.lines.push(line), scope: () => logger }
+    const refusals = new RefusalLog(clock, logger)
+    const ports = { clock, logger, random: new CryptoRandom(), hashing: new NodeHashing(16), files: NO_FILES, sources: new NodeSources() }
+    const security = new Security(ports, createSecurityMetrics(NO_METRICS), settingsOf(table), refusals)
+    const services = [
+      serve(STORE, () => new Promise((resolve) => this.stores.push(() => resolve({}))), { overlaps: true }),
+      serve(READ, ({ count }, { caller }) =>
+        count > 0
+          ? { payload: Buffer.alloc(count) }
+          : new Promise((resolve) => caller.whenClosed(() => resolve({ payload: Buffer.alloc(0) }))),
+      ),
+      serve(WORK, () => {
+        this.workCount++
+        clock.nowMs++
+        return {}
+      }),
+      describeAcls(clock, () => security.rules),
+    ]
+    this.ground = {
+      clock,
+      security,
+      refusals,
+      dispatcher: new Dispatcher({ clock, metrics: NO_METRICS }, services),
+      deadlines: new DeadlineWheel(clock),
+      share: new LoopShare(clock),
+      requestRoom: new MemoryRoom(clock, 3 * MIB),
+      responseRoom: new MemoryRoom(clock, 3 * MIB),
+      requestBytesMax: 2.5 * MIB,
+      metrics: createConnectionMetrics(NO_METRICS, { connections: new Map(), requestBytes: () => 0, responseBytes: () => 0 }),
+      takesSecretsWithoutTls: () => false,
+      crash: (reason) => assert.fail(reason),
+    }
+  }
+
+  connect(address = '127.0.0.1'): RigClient {
+    return new RigClient(this, address)
+  }
+
+  /** Runs turns of the loop until nothing is left to do. */
+  async settle(): Promise<void> {
+    do await setImmediate()
+    while (this.clock.endTurn())
+  }
+
+  async pass(seconds: number): Promise<void> {
+    for (let left = seconds; left > 0; left--) {
+      this.clock.pass(1000)
+      await this.settle()
+    }
+  }
+}
+
+/** The client's end of a connection, and the channel that the connection sees. */
+export class RigClient implements Channel {
+  readonly transport = 'tcp'
+  readonly certificate = undefined
+  readonly remote: string
+  readonly connection: KafkaConnection
+  /** Frames, without their sizes. */
+  readonly responses: Buffer[] = []
+  writeCount = 0
+  reads = true
+  isPaused = false
+  isClosed = false
+  isReleased = false
+  readonly #rig: ConnectionRig
+  readonly #frames = new Frames()
+  #unsent = Buffer.alloc(0)
+  #unreadBytes = 0
+  #correlationId = 0
+
+  constructor(rig: ConnectionRig, address: string) {
+    this.#rig = rig
+    this.remote = `${address}:50000`
+    this.connection = new KafkaConnection(rig.ground, this, () => {
+      assert.ok(!this.isReleased, 'a connection is released once')
+      this.isReleased = true
+    })
+  }
+
+  get unsentBytes(): number {
+    return this.#unsent.length
+  }
+
+  get correlationIds(): readonly number[] {
+    return this.responses.map((frame) => frame.readInt32BE(0))
+  }
+
+  frame<Request extends Shape, Response extends Shape>(
+    kind: Api<Request, Response>,
+    request: NoInfer<WrittenShape<Request>>,
+    version = kind.versions[1],
+  ): Buffer {
+    return requestFrame(kind, request, { version, correlationId: ++this.#correlationId })
+  }
+
+  /** In chunks of 64 KiB, for as long as the connection reads. */
+  send(...frames: readonly Buffer[]): void {
+    this.#unsent = Buffer.concat([this.#unsent, ...frames])
+    while (this.#unsent.length > 0 && !this.isPaused && !this.isClosed) {
+      const chunk = this.#unsent.subarray(0, 65_536)
+      this.#unsent = this.#unsent.subarray(chunk.length)
+      this.connection.onData(chunk)
+    }
+  }
+
+  /** Undefined when the connection ends without a response. */
+  async exchange(frame: Buffer): Promise<Buffer | undefined> {
+    const count = this.responses.length
+    this.send(frame)
+    while (this.responses.length === count && !this.isClosed) await this.#rig.settle()
+    await this.#rig.settle()
+    return this.responses[count]
+  }
+
+  async call<Request extends Shape, Response extends Shape>(
+    kind: Api<Request, Response>,
+    request: NoInfer<WrittenShape<Request>>,
+    version = kind.versions[1],
+  ): Promise<ReadShape<Response> | undefined> {
+    const frame = await this.exchange(this.frame(kind, request, version))
+    return frame && readResponse(kind, version, frame)
+  }
+
+  /** Takes so many of the bytes that wait for it. */
+  read(count: number): void {
+    this.#unreadBytes = Math.max(0, this.#unreadBytes - count)
+    if (this.#unreadBytes === 0) this.connection.onDrain()
+  }
+
+  write(): void {
+    assert.fail('a response is written as a whole')
+  }
+
+  writeAll(pieces: readonly Buffer[]): void {
+    this.writeCount++
+    for (const piece of pieces) {
+      this.#frames.add(piece)
+      if (!this.reads) this.#unreadBytes += piece.length
+    }
+    while (this.#frames.nextKey !== undefined) this.responses.push(this.#frames.take())
+  }
+
+  queuedBytes(): number {
+    return this.#unreadBytes
+  }
+
+  pause(): void {
+    this.isPaused = true
+  }
+
+  resume(): void {
+    this.isPaused = false
+    this.#rig.clock.endOfTurn(() => this.send())
+  }
+
+  end(): void {
+    this.destroy()
+  }
+
+  destroy(): void {
+    if (!this.isClosed) this.#rig.clock.endOfTurn(() => this.connection.onClose())
+    this.isClosed = true
+  }
+}

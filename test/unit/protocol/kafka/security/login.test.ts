@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { createHmac } from 'node:crypto'
+import { describe, test } from 'node:test'
+import { BanList } from '#broker'
+import { DESCRIBE_ACLS } from '../../../../../src/protocol/kafka/security/describe-acls.ts'
+import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from '../../../../../src/protocol/kafka/security/sasl.ts'
+import { ConnectionRig, READ, type RigClient, settingsOf, WORK } from '../connection/connection-rig.ts'
+
+const SECRET = 'a secret that is long enough for HS256'
+const ANN = { user_name: 'ann', password: 'secret' }
+const USERS = [ANN, { user_name: 'root', password: 'secret', superuser: true }]
+const TOKENS = { security: { users: USERS }, authentication: { jwt: [{ name: 'tokens', secret: SECRET, leeway: '0s' }] } }
+
+async function logIn(client: RigClient, mechanism: string, message: string) {
+  assert.equal((await client.call(SASL_HANDSHAKE, { mechanism }))?.error, 0)
+  return await client.call(SASL_AUTHENTICATE, { message: Buffer.from(message) })
+}
+
+async function loggedIn(rig: ConnectionRig, userName = 'ann'): Promise<RigClient> {
+  const client = rig.connect()
+  assert.equal((await logIn(client, 'PLAIN', `\0${userName}\0secret`))?.error, 0)
+  return client
+}
+
+function bearer(sub: string, exp: number): string {
+  const content = [{ alg: 'HS256' }, { sub, exp }].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
+  return `n,,\u0001auth=Bearer ${content}.${createHmac('sha256', SECRET).update(content).digest('base64url')}\u0001\u0001`
+}
+
+describe('logging in', () => {
+  test('without users anybody is served, and a name that is given counts for nothing', async () => {
+    const rig = new ConnectionRig()
+    assert.ok(await rig.connect().call(WORK, {}))
+    assert.equal((await loggedIn(rig)).connection.userName, undefined)
+  })
+
+  test('with users nothing is served before the login, in the middle of it, or behind one that fails', async () => {
+    const rig = new ConnectionRig({ security: { users: USERS } })
+    const [without, midway, hasty] = [rig.connect(), rig.connect(), rig.connect()]
+    assert.equal(await without.call(WORK, {}), undefined)
+    await midway.call(SASL_HANDSHAKE, { mechanism: 'PLAIN' })
+    assert.equal(await midway.call(WORK, {}), undefined)
+    await hasty.call(SASL_HANDSHAKE, { mechanism: 'PLAIN' })
+    await hasty.exchange(Buffer.concat([hasty.frame(SASL_AUTHENTICATE, { message: Buffer.from('\0ann\0wrong') }), hasty.frame(WORK, {})]))
+    assert.deepEqual([hasty.isClosed, rig.workCount], [true, 0])
+  })
+
+  for (const message of ['\0ann\0wrong', '\0nobody\0secret', 'root\0ann\0secret', 'ann', '']) {
+    test(`${JSON.stringify(message)} is refused, also where anonymous clients are let in`, async () => {
+      const client = new ConnectionRig({ security: { users: USERS, allow_anonymous: true } }).connect()
+      assert.deepEqual([(await logIn(client, 'PLAIN', message))?.error, client.isClosed], [58, true])
+    })
+  }
+
+  test('a message without a handshake is out of place', async () => {
+    const client = new ConnectionRig(TOKENS).connect()
+    assert.equal((await client.call(SASL_AUTHENTICATE, { message: Buffer.from('\0ann\0secret') }))?.error, 34)
+  })
+
+  test('a client of another machine without TLS is offered SCRAM alone', async () => {
+    const rig = new ConnectionRig(TOKENS)
+    const answer = await rig.connect('192.0.2.1').call(SASL_HANDSHAKE, { mechanism: 'PLAIN' })
+    assert.deepEqual(answer, { error: 33, mechanisms: ['SCRAM-SHA-256', 'SCRAM-SHA-512'] })
+    assert.match(rig.lines.at(-1) ?? '', /kafka.plain_without_tls/)
+  })
+
+  test('after five wrong passwords the right one has to wait', async () => {
+    const rig = new ConnectionRig(TOKENS)
+    for (let attempt = 0; attempt < 5; attempt++) await logIn(rig.connect(), 'PLAIN', '\0ann\0wrong')
+    assert.match((await logIn(rig.connect(), 'PLAIN', '\0ann\0secret'))?.errorMessage ?? '', /has to wait/)
+    await rig.pass(2)
+    await loggedIn(rig)
+  })
+
+  test('a connection ends with its token, unless its client shows a new one of the same user', async () => {
+    const rig = new ConnectionRig(TOKENS)
+    const [lazy, renewing, changing] = [rig.connect(), rig.connect(), rig.connect()]
+    for (const client of [lazy, renewing, changing])
+      assert.equal((await logIn(client, 'OAUTHBEARER', bearer('bob', 10)))?.lifetimeMs, 10_000)
+    assert.equal((await logIn(renewing, 'OAUTHBEARER', bearer('bob', 100)))?.error, 0)
+    assert.equal((await logIn(changing, 'OAUTHBEARER', bearer('eve', 100)))?.error, 58)
+    await rig.pass(11)
+    assert.deepEqual([lazy.isClosed, renewing.isClosed, renewing.connection.userName], [true, false, 'bob'])
+  })
+
+  for (const [what, users] of [
+    ['removed', USERS.slice(1)],
+    ['given another password', [{ ...ANN, password: 'other' }]],
+  ] as const) {
+    test(`a user who is ${what} gets no answer to the request that waits`, async () => {
+      const rig = new ConnectionRig({ security: { users: USERS } })
+      const client = await loggedIn(rig)
+      client.send(client.frame(READ, { count: 0 }))
+      await rig.ground.security.reload(settingsOf({ security: { users } }))
+      client.connection.review()
+      await rig.settle()
+      assert.deepEqual([client.isReleased, client.correlationIds], [true, [1, 2]])
+    })
+  }
+
+  test('a ban of its client id ends a connection, and keeps the next one out', async () => {
+    const rig = new ConnectionRig()
+    const client = rig.connect()
+    await client.call(WORK, {})
+    rig.ground.security.setBans(new BanList([{ kind: 'client-id', value: 'wire-client', reason: '', by: '', createdMs: 0, untilMs: 0 }]))
+    client.connection.review()
+    assert.deepEqual([client.isClosed, await rig.connect().call(WORK, {})], [true, undefined])
+  })
+})
+
+describe('rights', () => {
+  const rule = (permission: string, action: string, topics: readonly string[], more = {}) => ({ permission, action, topics, ...more })
+  const rigOf = (...acl: readonly object[]) => new ConnectionRig({ security: { users: USERS, acl } })
+  const rightsOf = async (...acl: readonly object[]) => (await loggedIn(rigOf(...acl))).connection.rights
+  const DENY_REST = rule('deny', 'all', ['#'])
+
+  test('to read is to subscribe, to write is to publish, and to manage needs both', async () => {
+    const rights = await rightsOf(rule('allow', 'subscribe', ['in', 'own']), rule('allow', 'publish', ['out', 'own']), DENY_REST)
+    const of = (topic: string) =>
+      [rights.sees(topic), rights.mayRead(topic), rights.mayWrite(topic), rights.mayManage(topic)].map(Number).join('')
+    assert.deepEqual(['in', 'out', 'own', 'other'].map(of), ['1100', '1010', '1111', '0000'])
+  })
+
+  test('a view needs the right to its whole filter, whatever its name', async () => {
+    const rights = await rightsOf(rule('deny', 'subscribe', ['sensors/7/#']))
+    assert.deepEqual([rights.sees('view', 'sensors/+/temp'), rights.mayRead('view', 'sensors/+/temp')], [false, false])
+    assert.ok(rights.mayRead('view', 'sensors/8/temp'))
+  })
+
+  test('a client id gains nothing, and loses what rules deny it', async () => {
+    const ofId = { client_ids: ['wire-client'] }
+    const rights = await rightsOf(
+      rule('deny', 'all', ['hidden'], ofId),
+      rule('allow', 'all', ['by-id'], ofId),
+      rule('allow', 'all', ['%c', 'of-%u', 'hidden']),
+      DENY_REST,
+    )
+    assert.deepEqual(
+      ['hidden', 'by-id', 'wire-client', 'of-ann'].filter((topic) => rights.sees(topic)),
+      ['of-ann'],
+    )
+  })
+
+  test('only rules that name groups are about groups', async () => {
+    assert.ok((await rightsOf(DENY_REST)).mayUseGroup('billing'))
+    const rights = await rightsOf(rule('allow', 'all', ['$kafka/group/%u']), rule('deny', 'all', ['#', '$kafka/group/+']))
+    assert.deepEqual(
+      ['ann', 'billing', 'ann/x', '#', ''].filter((group) => rights.mayUseGroup(group)),
+      ['ann'],
+    )
+  })
+
+  test('what was decided under other rules counts no more', async () => {
+    const rig = rigOf()
+    const { rights } = (await loggedIn(rig)).connection
+    assert.ok(rights.mayManage('orders'))
+    await rig.ground.security.reload(settingsOf({ security: { users: USERS, acl: [DENY_REST] } }))
+    assert.equal(rights.sees('orders'), false)
+  })
+
+  test('superusers are shown the rules that Kafka has words for', async () => {
+    const all = { resourceType: 1, name: null, patternType: 1, principal: null, host: null, operation: 1, permission: 1 }
+    assert.equal((await (await loggedIn(rigOf())).call(DESCRIBE_ACLS, all))?.error, 54)
+    const rig = rigOf(rule('allow', 'subscribe', ['orders', 'a/+', '$kafka/group/billing'], { users: ['ann'] }), DENY_REST)
+    assert.equal((await (await loggedIn(rig)).call(DESCRIBE_ACLS, all))?.error, 31)
+    const root = await loggedIn(rig, 'root')
+    const shown = async (wanted: object) =>
+      (await root.call(DESCRIBE_ACLS, { ...all, ...wanted }))?.resources.flatMap(({ resourceType, name, acls }) =>
+        acls.map((acl) => [resourceType, name, ...Object.values(acl)].join(' ')),
+      )
+    assert.deepEqual(await shown({}), ['2 orders User:ann * 3 3', '3 billing User:ann * 3 3', '2 * User:* * 2 2'])
+    assert.deepEqual(await shown({ name: 'other', patternType: 2 }), ['2 * User:* * 2 2'])
+  })
+})
