@@ -45,8 +45,6 @@ export interface EngineWorkload {
   readonly producers: number
   /** Producers whose records have sequences. */
   readonly sequencers: number
-  /** Producers of packed records, which number their messages. */
-  readonly packers: number
   readonly readers: number
   /** Mean time between two actions of an actor. */
   readonly actionMs: number
@@ -153,7 +151,6 @@ function drawWorkload(random: SimRandom): EngineWorkload {
     topics: random.pick([1, 3, 12, 40, 400]),
     producers: random.range(1, 4),
     sequencers: random.range(0, 3),
-    packers: random.stream('packers').pick([0, 0, 0, 1, 3]),
     readers: random.range(1, 5),
     actionMs: Math.max(2, (durationMs * (batchRecordsMax + 1)) / 2 / recordsPerProducer),
     batchRecordsMax,

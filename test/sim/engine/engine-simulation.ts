@@ -29,6 +29,9 @@ const POLL_MS = 50
 /** Filters with which each log is read besides as a whole. */
 const WAYS_OF_READING = 2
 const WHOLE_READ_BYTES = 256 * 1024
+/** Every so many seeds, so many producers of packed records join the others. */
+const PACKED_EVERY = 7
+const PACKERS = 3
 /** Nobody connects to an engine. */
 const NO_NETWORK = { delayMs: 1, splitRatio: 0, stallRatio: 0, stallMsMax: 1, windowBytes: 65_536, halfOpenRatio: 0 }
 
@@ -55,11 +58,13 @@ export class EngineSimulation {
   readonly #plan: TopicPlan
   readonly #actors: EngineActor[] = []
   readonly #readers: ReaderActor[] = []
+  readonly #packers: number
   readonly #reached = new Map<string, number>()
 
   constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
     const world = new World({ seed, recording })
     this.world = world
+    this.#packers = seed % PACKED_EVERY === 0 ? PACKERS : 0
     this.configuration = drawEngineConfiguration(world.random.stream('engine configuration'))
     this.log = new LogCollector(world)
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
@@ -104,7 +109,7 @@ export class EngineSimulation {
     for (let at = 1; at <= workload.producers; at++) this.#actors.push(new ProducerActor(surroundings, random.stream(`producer ${at}`), at))
     for (let at = 1; at <= workload.sequencers; at++)
       this.#actors.push(new SequenceActor(surroundings, random.stream(`sequencer ${at}`), 100 + at))
-    for (let at = 1; at <= workload.packers; at++) this.#actors.push(new PackedActor(surroundings, random.stream(`packer ${at}`), at))
+    for (let at = 1; at <= this.#packers; at++) this.#actors.push(new PackedActor(surroundings, random.stream(`packer ${at}`), at))
     for (let at = 1; at <= workload.readers; at++)
       this.#readers.push(new ReaderActor(surroundings, random.stream(`reader ${at}`), workload.actionMs))
     this.#actors.push(...this.#readers, new FollowerActor(surroundings, random.stream('follower')))

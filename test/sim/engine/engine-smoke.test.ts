@@ -18,6 +18,8 @@ const run = async (seed: number): Promise<void> => {
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
   it(`T14: engine ${seed}: what was acknowledged is there, once, in order, and the same for everybody`, () => run(seed))
 
+for (const seed of [14, 21]) it(`engine ${seed}: no packed record of a producer is stored twice, or out of its order`, () => run(seed))
+
 for (const [seed, what] of FOUND) it(`engine ${seed}: ${what}`, () => run(seed))
 
 it('T5: an engine gives the same hash when it is run again', async () => {
