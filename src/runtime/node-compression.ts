@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compression by Node's zlib.
-import { gunzipSync } from 'node:zlib'
+import { constants, gunzipSync, gzipSync } from 'node:zlib'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Compression } from '#base/port/compression'
@@ -14,5 +14,9 @@ export class NodeCompression implements Compression {
         throw new PlatformError(ERROR_CODES.tooLarge, `the decompressed content has more than ${bytesMax} bytes`, { cause })
       throw new PlatformError(ERROR_CODES.invalid, `gzip: ${messageOf(cause)}`, { cause })
     }
+  }
+
+  gzip(bytes: Buffer): Buffer {
+    return gzipSync(bytes, { level: constants.Z_BEST_SPEED })
   }
 }

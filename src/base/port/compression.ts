@@ -4,4 +4,6 @@
 export interface Compression {
   /** The content of a gzip stream (RFC 1952). Throws invalid, and tooLarge as soon as the content exceeds `bytesMax`. */
   gunzip(bytes: Buffer, bytesMax: number): Buffer
+  /** A gzip stream of the bytes, made quickly rather than small. */
+  gzip(bytes: Buffer): Buffer
 }

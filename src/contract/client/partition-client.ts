@@ -16,7 +16,9 @@ export interface PartitionKeeping {
 export interface Compaction {
   /** Younger messages stay. */
   readonly lagMinMs: number
-  /** So long stays a message without a value, which says that its key is gone. */
+  /** A log is compacted when a message that has come since the last time is older than this, however little has come. No limit by default. */
+  readonly lagMaxMs?: number
+  /** A tombstone, a message without a value, says that its key is gone. It stays so long after the messages before it have gone. */
   readonly tombstoneMs: number
   /** A log is compacted when at least this part of its bytes has come since the last time; from 0 to 1. */
   readonly dirtyRatioMin: number
@@ -30,6 +32,19 @@ export interface LogPlace {
   readonly replicas: readonly number[]
 }
 
+/** The key of a message, `bytes[start, end)`. Holds only during the call that it is given to. */
+export interface MessageKey {
+  readonly bytes: Buffer
+  readonly start: number
+  readonly end: number
+}
+
+/** Whether a message stays. `delta` is its distance to the position of its packed record; `key` is undefined for none. */
+export type KeepsMessage = (delta: number, key: MessageKey | undefined, isTombstone: boolean) => boolean
+
+/** What is left of a packed record: all of it, nothing, or a payload with some of its messages, each at its own position. */
+export type Remainder = 'all' | 'none' | { readonly payload: Buffer; readonly newestMs: number }
+
 /** The messages of a packed record, as the logs have to know them. The protocol whose format it is says so. */
 export interface PackedFormat {
   /**
@@ -37,6 +52,8 @@ export interface PackedFormat {
    * record that can't be read is left out, counted and logged.
    */
   unpack(log: LogId, batch: RecordBatch): RecordBatch | undefined
+  /** Asks `keeps` about each message in the payload of a packed record, in order. Of a payload that can't be read, all is left. */
+  thin(payload: Buffer, keeps: KeepsMessage): Remainder
 }
 
 export interface PartitionClient {

@@ -4,12 +4,8 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RpcClient } from '#contract/client/rpc'
-import type { PackedFields } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { AppendDone } from '../log/append.ts'
 import type { AppendNumber, NumberedOutcome } from '../log/append-number.ts'
-import { MissingBatches } from '../log/missing-batches.ts'
-import { producerFieldsOf } from '../log/producer-table.ts'
 import { AppendLane } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
 
@@ -37,8 +33,6 @@ export interface AppendLanesOptions {
 
 interface Route {
   readonly lane: AppendLane
-  /** What the lane has given up: the leader may never have seen it. */
-  readonly missing: MissingBatches
   leader: NodeId
 }
 
@@ -65,13 +59,8 @@ export class AppendLanes {
       return
     }
     const route = this.#routes.get(log) ?? this.#newRoute(log)
-    const fields = producerFieldsOf(batch)
-    if (fields !== undefined && route.missing.overtakes(fields)) {
-      queueMicrotask(() => done({ kind: 'rejected', reason: 'busy' }))
-      return
-    }
     const wasEmpty = route.lane.isEmpty
-    route.lane.append(batch, fields === undefined ? done : notingMissing(route.missing, fields, done), this.#clock.monotonic())
+    route.lane.append(batch, done, this.#clock.monotonic())
     if (!wasEmpty) return
     this.#busy.set(log, route)
     this.#direct(log, route)
@@ -125,7 +114,7 @@ export class AppendLanes {
       if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, answer)
       else this.#streamTo(leader).append(log, number, batch, answer)
     })
-    const route: Route = { lane, missing: new MissingBatches(this.#clock), leader: NOBODY }
+    const route: Route = { lane, leader: NOBODY }
     this.#routes.set(log, route)
     return route
   }
@@ -139,10 +128,3 @@ export class AppendLanes {
     return stream
   }
 }
-
-const notingMissing =
-  (missing: MissingBatches, fields: PackedFields, done: AppendDone): AppendDone =>
-  (outcome) => {
-    if (outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')) missing.note(fields)
-    done(outcome)
-  }

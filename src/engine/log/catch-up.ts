@@ -42,6 +42,8 @@ export interface ReadableLog {
   readonly replacement: Replacement
   readonly start: Position
   readonly missedBefore: Position
+  /** Entries of the Raft log before it may be gone. */
+  readonly neededFrom: number
   /** Throws notReady when records from there on are with other nodes. */
   requireHeld(from: Position): void
   readonly tail: Tail
@@ -118,6 +120,7 @@ export class CatchUp {
       const { count } = replacement
       this.#log.requireHeld(from)
       const first = this.#firstFrom(from)
+      const { neededFrom } = this.#log
       const progress = begin(filters, first, bytesMax, recordsMax)
       while (!progress.full && progress.at < this.#log.tail.end && !this.#log.isAbandoned && replacement.count === count) {
         if (progress.at >= this.#log.tail.first) this.#readTail(progress)
@@ -126,7 +129,9 @@ export class CatchUp {
       if (this.#log.isAbandoned) return { batches: [], next: from, atEnd: true, from }
       // Retention, or eviction, may have taken away what lay ahead: then what was found may be incomplete.
       if (this.#firstFrom(from) !== first || replacement.count !== count) continue
-      // So may this replica have let go of it.
+      // Records may have moved into the store, and their entries may have gone before they were read.
+      if (this.#log.neededFrom !== neededFrom) continue
+      // This replica may have let go of what was read.
       this.#log.requireHeld(from)
       if (!asStored && progress.batches.some(hasPacked)) this.#unpack(progress, first)
       const result = {
@@ -141,8 +146,12 @@ export class CatchUp {
   }
 
   /** The messages at exactly these positions, ascending, that are still there. */
-  fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
-    return this.#log.replacement.read(() => this.#fetch(positions))
+  async fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
+    for (;;) {
+      const { neededFrom } = this.#log
+      const batches = await this.#log.replacement.read(() => this.#fetch(positions))
+      if (this.#log.neededFrom === neededFrom) return batches
+    }
   }
 
   /** What was read before the log was replaced, or filled anew, is of no account. */

@@ -74,6 +74,8 @@ export class Filling {
   async #begin(own: PartialReplica, start: Position): Promise<void> {
     if (this.#order !== own) return
     const { log, writer, removed } = this.#store
+    // The other replica may have compacted less.
+    writer.add([{ key: log.keys.compaction, value: undefined }], 0)
     await writer.persist()
     for (;;) {
       const chunks = await log.chunks(0, own.from, CHUNKS_STEP)

@@ -3,6 +3,7 @@
 //
 //   key      := 'e' log u32 kind
 //   kind     := 'b'                                where the log begins on all replicas, once it was trimmed (trim.ts)
+//             | 'c'                                how far this replica has compacted the log (compaction/compaction-state.ts)
 //             | 'd' name                           a topic that an operator has removed: its records before a position still have to go; only in clusters
 //             | 'i' base position u64              a span of packed records, with the newest time in it (search/packed-times.ts)
 //             | 'm'                                the state itself
@@ -60,6 +61,7 @@ const PREFIX_BYTES = LOG_PREFIX_BYTES + 1
 
 const KIND = {
   trim: 0x62,
+  compaction: 0x63,
   doomed: 0x64,
   span: 0x69,
   recordKey: 0x6b,
@@ -131,6 +133,7 @@ export const logOfKey = (key: Buffer): LogId => key.readUInt32BE(1)
 /** The keys of one log. */
 export class LogKeys {
   readonly state: Buffer
+  readonly compaction: Buffer
   readonly trim: Buffer
   readonly #span: Buffer
   readonly #recordKey: Buffer
@@ -152,6 +155,7 @@ export class LogKeys {
       return bytes
     }
     this.state = prefix(KIND.state)
+    this.compaction = prefix(KIND.compaction)
     this.trim = prefix(KIND.trim)
     this.#span = prefix(KIND.span)
     this.#recordKey = prefix(KIND.recordKey)

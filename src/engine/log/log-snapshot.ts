@@ -58,6 +58,7 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotC
     const found = decodeState(must(record, 'a log is stored before it is sent').value)
     const state = { ...(base === undefined ? found : asOf(found, base)), ...(!hasRecords && { storedBytes: 0 }), tablesIndex }
     const isSent = ({ key }: KvPair): boolean => {
+      if (key.equals(keys.compaction)) return false
       const position = positionOfKey(key)
       return base === undefined || position === undefined || (position >= state.start && position < base.end)
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Batches of producers that did not get into a log and are going to come again. A log lets a producer that it does not know begin at any sequence, so the batch that was on its way
-// behind such a one would be stored first, and the missing one never (D-805).
+// behind such a one would be stored first, and the missing one never. Whoever appends can hold back only what comes after it has heard of the refusal (D-805).
 import type { Clock } from '#base/port/clock'
 import { type PackedFields, SEQUENCE_MAX, sequenceAfter } from '#contract/record/packed-record'
 

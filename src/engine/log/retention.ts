@@ -35,6 +35,8 @@ export class Retention {
   /** Keys of records before this position are gone, and which of them have been looked at for a later one. */
   #swept: Position = 0
   #sweptThrough: Buffer | undefined
+  /** No chunk before it has its records in the Raft log: a log that is compacted has very many such. */
+  #movedTo: Position = 0
   #replacements = 0
 
   constructor(machine: StripeMachine, limits: RetentionLimits, metrics: StripeMetrics) {
@@ -69,7 +71,7 @@ export class Retention {
     const { count } = this.#machine.replacement
     if (count === this.#replacements) return
     this.#replacements = count
-    this.#cleared = this.#persisted = this.#swept = 0
+    this.#cleared = this.#persisted = this.#swept = this.#movedTo = 0
     this.#sweptThrough = undefined
   }
 
@@ -137,7 +139,10 @@ export class Retention {
     const written = writer.writtenIndex
     // A start after a power loss applies again what was not durable: at most what a round has brought.
     if (written > this.#persisted) this.#persisted = await writer.persist()
-    this.#machine.releaseBefore((await log.firstEntryFrom(this.#machine.start)) ?? written + 1)
+    const { storedEnd } = this.#machine.tail
+    const whole = await log.firstWholeChunk(Math.max(this.#machine.start, this.#movedTo))
+    this.#movedTo = whole?.base ?? storedEnd
+    this.#machine.releaseBefore(whole?.extent?.first ?? written + 1)
   }
 
   /** `isElsewhere`: other replicas keep these records, so the log begins where it did. */

@@ -28,7 +28,7 @@ export class Unpacker {
   /** Without a format, packed records are passed over. */
   format: PackedFormat | undefined
   readonly #keptBytesMax: number
-  /** By log and position of the packed record, the least recently used first. Undefined for a record without messages. */
+  /** By log, position and length of the packed record, which compaction changes; the least recently used first. Undefined for a record without messages. */
   readonly #kept = new Map<string, RecordBatch | undefined>()
   #keptBytes = 0
   /** Bytes that were ever unpacked. */
@@ -103,7 +103,7 @@ export class Unpacker {
 
   #messagesOf(log: LogId, batch: RecordBatch, record: RecordCursor): RecordBatch | undefined {
     if (this.format === undefined) return undefined
-    const key = `${log} ${record.position}`
+    const key = `${log} ${record.position} ${record.end - record.start}`
     let messages = this.#kept.get(key)
     if (!this.#kept.delete(key)) {
       messages = this.format.unpack(log, this.#alone(batch, record))

@@ -48,6 +48,7 @@ import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './en
 import { LogReader, requireLed } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { Compactor } from './partition/compactor.ts'
 import { LogGrowth } from './partition/log-growth.ts'
 import { SearchesHere } from './partition/log-searches.ts'
 import { PartitionCare } from './partition/partition-care.ts'
@@ -70,6 +71,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly topics: TopicList
   readonly partitions: Partitions
   readonly #partitionCare: PartitionCare
+  readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
   readonly #independent: OwnLogs
   readonly #retention: RetentionPlan
@@ -122,6 +124,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const machines = this.#table.all.map(({ machine }) => machine)
     const rounds = this.#retention.rounds(machines, segments)
     this.#upkeep = new Upkeep(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_PLACES)
+    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionCare, this.#upkeep, this.#feed.unpacker)
     this.#room = options.room && this.#keepRoom(options.room, logger, segments)
     const searches = new SearchesHere(ports.clock, this.#table, this.#partitionCare)
     this.#cluster = cluster && this.#joinCluster(cluster, searches)
@@ -484,6 +487,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         () => this.#scheduleRetention(),
         (error: Error) => this.#ports.crash(error),
       )
+      this.#compactor.begin()
     })
   }
 }

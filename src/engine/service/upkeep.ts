@@ -172,6 +172,11 @@ export class Upkeep {
     return sum
   }
 
+  /** One step of long work, alone. Resolves with undefined instead when the node stops. */
+  step<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
+    return this.alone(async () => (this.#stopping ? undefined : await work()))
+  }
+
   /** Two pieces of work never change the same chunk at a time. */
   alone<Result>(work: () => Promise<Result>): Promise<Result> {
     const done = this.#last.then(work)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Packed records in a format of the tests: their payload is a JSON list of messages.
 import type { LogId } from '#contract/client/engine-client'
-import type { PackedFormat } from '#contract/client/partition-client'
+import type { KeepsMessage, PackedFormat, Remainder } from '#contract/client/partition-client'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { ATTRIBUTE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 
@@ -10,7 +10,7 @@ type Message = readonly [delta: number, key: string, value: string | null]
 
 const NONE = Buffer.alloc(0)
 
-/** A batch of one packed record. Each message is written 'key=value', or 'key' for one without a value. */
+/** A batch of one packed record. Each message is written 'key=value', or 'key' for one without a value; an empty key is none. */
 export function packedBatch(topic: string, texts: readonly string[], fields: Partial<PackedFields> = {}): RecordBatch {
   const messages = texts.map((text, delta): Message => {
     const [key = '', value = null] = text.split('=')
@@ -41,6 +41,16 @@ export class JsonFormat implements PackedFormat {
     const messages = builder.build()
     messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
     return messages
+  }
+
+  thin(payload: Buffer, keeps: KeepsMessage): Remainder {
+    const all = parse(payload)
+    const left = all.filter(([delta, key, value]) => {
+      const bytes = Buffer.from(key)
+      return keeps(delta, key === '' ? undefined : { bytes, start: 0, end: bytes.length }, value === null)
+    })
+    if (left.length === all.length) return 'all'
+    return left.length === 0 ? 'none' : { payload: Buffer.from(JSON.stringify(left)), newestMs: 0 }
   }
 }
 

@@ -7,10 +7,14 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import { PackedTimes } from '../../log/search/packed-times.ts'
 import type { SegmentStore } from '../../log/segment-retention.ts'
 import type { Stripe } from '../../log/stripe.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import { PartitionRetention } from './partition-retention.ts'
 
-interface CaredPartition {
+export interface CaredPartition {
+  readonly machine: StripeMachine
+  /** As of now. */
+  readonly keeping: () => PartitionKeeping | undefined
   readonly retention: PartitionRetention
   readonly times: PackedTimes
   readonly files: SegmentStore
@@ -31,13 +35,18 @@ export class PartitionCare {
 
   add(stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
     const times = new PackedTimes(stripe.machine, this.#kv)
-    const retention = new PartitionRetention(stripe, { files, times, metrics, keeping: () => this.#keeping(partition) })
-    this.#partitions.set(stripe.machine.log, { retention, times, files })
+    const keeping = (): PartitionKeeping | undefined => this.#keeping(partition)
+    const retention = new PartitionRetention(stripe, { files, times, metrics, keeping })
+    this.#partitions.set(stripe.machine.log, { machine: stripe.machine, keeping, retention, times, files })
     return retention
   }
 
   remove(log: LogId): void {
     this.#partitions.delete(log)
+  }
+
+  all(): readonly CaredPartition[] {
+    return [...this.#partitions.values()]
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {

@@ -5,10 +5,11 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
-import type { PackedFormat } from '#contract/client/partition-client'
+import type { KeepsMessage, PackedFormat, Remainder } from '#contract/client/partition-client'
 import { ATTRIBUTE, PUBLISHER_NONE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 import { KafkaRecordCursor } from './kafka-record-cursor.ts'
 import { type PropertyCodec, propertiesOf } from './property-mapping.ts'
+import { thinBatch } from './thin-batch.ts'
 
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
 
@@ -45,6 +46,10 @@ export class KafkaFormat implements PackedFormat {
     const plain = builder.build()
     plain.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
     return plain
+  }
+
+  thin(payload: Buffer, keeps: KeepsMessage): Remainder {
+    return thinBatch(this.#ports.compression, payload, keeps)
   }
 
   /** Adds the messages of the current record to the builder, up to the first one that is malformed. */

@@ -24,6 +24,7 @@ export const NESTED_FORMAT: PackedFormat = {
     messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
     return messages
   },
+  thin: () => 'all',
 }
 
 interface Produced {

@@ -6,10 +6,8 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { NumberedOutcome } from '../../../../src/engine/log/append-number.ts'
-import { Filling, type WholeReplica } from '../../../../src/engine/log/filling.ts'
-import { FilterSet } from '../../../../src/engine/log/filter-set.ts'
-import { positionAt } from '../../../../src/engine/log/time-index.ts'
 import { batchOf } from '../engine-node.ts'
+import { fill, order, passing } from './replica-moves.ts'
 import { GROUP, type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 
 async function write(cluster: StripeCluster, from: number, count: number): Promise<void> {
@@ -43,46 +41,6 @@ async function quartet(storage: StoredType, seed = 1): Promise<{ readonly cluste
   await cluster.until(() => fourth.stripe.machine.end === 80, 'the fourth has caught up')
   await cluster.agreed()
   return { cluster, fourth }
-}
-
-async function order(cluster: StripeCluster, holding: 'newest' | 'filling', node = 4): Promise<void> {
-  const leader = await cluster.led()
-  let isDone = false
-  void leader.stripe.setHolding(node, holding).then(() => {
-    isDone = true
-  })
-  await cluster.until(() => isDone, 'the order is committed')
-}
-
-async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500): Promise<void> {
-  const { machine } = replica.stripe
-  if (machine.entries !== undefined) await passing(cluster, replica.host.homes.move(GROUP, 'retained'))
-  const others: WholeReplica = {
-    readAll: async (_log, from, bytesMax) =>
-      (await cluster.led()).stripe.machine.catchUp.readMatching(new FilterSet('all'), from, Math.min(bytesMax, pageBytes)),
-    positionAt: async (_log, timeMs) => positionAt((await cluster.led()).stripe.machine, timeMs),
-  }
-  const filling = new Filling(machine)
-  for (let steps = 0; ; steps++) {
-    assert.ok(steps < 200, 'filling comes to an end')
-    const { own } = machine.holdings
-    assert.ok(own)
-    const step = await passing(cluster, filling.step(others))
-    if (step !== 'whole') continue
-    await passing(cluster, replica.stripe.tellWhole(own))
-    return
-  }
-}
-
-/** Time passes until `work` is done. */
-async function passing<Result>(cluster: StripeCluster, work: Promise<Result>): Promise<Result> {
-  let isOver = false
-  const over = work.finally(() => {
-    isOver = true
-  })
-  over.catch(() => {})
-  await cluster.until(() => isOver, 'the work is done')
-  return await over
 }
 
 const kept = async ({ stripe: { machine } }: Replica): Promise<number> =>

@@ -4,11 +4,9 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { RpcClient } from '#contract/client/rpc'
 import { SEQUENCE_MAX } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
-import { AppendLanes, NOBODY } from '../../../../src/engine/cluster/append-lanes.ts'
 import { decodeAnswers, encodeAnswers } from '../../../../src/engine/cluster/append-wire.ts'
 import type { NumberedOutcome } from '../../../../src/engine/log/append-number.ts'
 import { MISSING_MS_MAX } from '../../../../src/engine/log/missing-batches.ts'
@@ -173,18 +171,6 @@ test('no number is taken behind one that could not be proposed', async () => {
   log.group.refusal = undefined
   log.send(two(0, 0, 8), 2, 1)
   assert.deepEqual(await log.write(), ['busy', 'outOfOrder'])
-})
-
-test('a batch does not overtake one that the node has given up for want of a leader', async () => {
-  const clock = new ManualClock()
-  const lanes = new AppendLanes({} as RpcClient, clock, { node: 1, boot: 1, leaderOf: () => NOBODY, replicaOf: () => assert.fail() })
-  const answers: string[] = []
-  const send = (sequence: number): void => lanes.append(0, two(sequence), (outcome) => answers.push(`${sequence} ${wordOf(outcome)}`))
-  send(0)
-  lanes.abandon('busy')
-  for (const sequence of [2, 0, 2]) send(sequence)
-  await settled()
-  assert.deepEqual(answers, ['0 busy', '2 busy'])
 })
 
 test('the reasons for which producers are rejected cross the wire', () => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The codecs of Kafka's batches. The node only ever decompresses: consumers get a batch as its producer has compressed it.
+// The codecs of Kafka's batches. Consumers get a batch as its producer has compressed it, unless compaction has taken records out of it.
 import type { Compression } from '#base/port/compression'
 import { decodeLz4 } from './lz4.ts'
 import { Output, undecodable } from './output.ts'

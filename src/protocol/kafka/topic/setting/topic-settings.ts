@@ -55,6 +55,12 @@ const ACTING = {
     'log.cleaner.delete.retention.ms',
     'How long a compacted topic keeps a message without a value.',
   ),
+  'max.compaction.lag.ms': setting(
+    long(1n),
+    LONG_MAX,
+    'log.cleaner.max.compaction.lag.ms',
+    'A partition is compacted when a new message is this old, however little is new.',
+  ),
   'max.message.bytes': setting(
     int(0n),
     ({ kafka }) => kafka.batchBytesMax,
@@ -96,7 +102,6 @@ const KEPT_ONLY = {
   'leader.replication.throttled.replicas': setting(REPLICA_LIST, ''),
   'local.retention.bytes': setting(long(-2n), -2, 'log.local.retention.bytes'),
   'local.retention.ms': setting(long(-2n), -2, 'log.local.retention.ms'),
-  'max.compaction.lag.ms': setting(long(1n), LONG_MAX, 'log.cleaner.max.compaction.lag.ms'),
   'message.downconversion.enable': setting(flag, true, 'log.message.downconversion.enable'),
   'message.format.version': setting(textLike(/^\d+(\.\d+){1,3}(-IV\d+)?$/, 'a version of Kafka'), '3.0-IV1', 'log.message.format.version'),
   'message.timestamp.after.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.after.max.ms'),
@@ -159,6 +164,7 @@ export function keepingOf(own: OwnSettings, config: Config): PartitionKeeping {
     hasPolicy(own, 'delete', config) && numberOf(name) >= 0 ? Math.max(numberOf(name), 1) : 0
   const compaction = {
     lagMinMs: numberOf('min.compaction.lag.ms'),
+    lagMaxMs: numberOf('max.compaction.lag.ms'),
     tombstoneMs: numberOf('delete.retention.ms'),
     dirtyRatioMin: numberOf('min.cleanable.dirty.ratio'),
   }

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+// Goes through the messages in the chunks of a log of type segment, and rewrites chunks with the messages that stay. These move into the store (as references that hold their records,
+// reference.ts), in the write that changes their chunk, so a crash leaves each chunk as it was or as it is to be. Chunks move in the order of the log: snapshots rely on that.
+import { must } from '#base/assert'
+import type { Clock } from '#base/port/clock'
+import type { KvOperation } from '#base/port/kv'
+import type { Position } from '#contract/client/engine-client'
+import type { MessageKey, PackedFormat } from '#contract/client/partition-client'
+import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { type Chunk, encodeChunk } from '../key-layout.ts'
+import { encodeHeld } from '../reference.ts'
+import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
+
+/** One step takes so many chunks, and no further one when it has so many bytes. */
+const STEP = { chunks: 256, bytes: 1024 * 1024 } as const
+/** A turn of the loop. One packed record may take longer by itself. */
+const TURN_MS_MAX = 5
+
+export type Keeps = (position: Position, key: MessageKey | undefined, isTombstone: boolean) => boolean
+
+/** What a step has done. */
+export interface Thinned {
+  readonly keptBytes: number
+  /** Bytes that were in the files of the log, and that the store had before. */
+  readonly leftFilesBytes: number
+  readonly leftStoreBytes: number
+}
+
+/** The callers have the care of the log (`Replacement.care`). All methods reject with dataDamaged. */
+export class ChunkThinning {
+  readonly #machine: StripeMachine
+  readonly #store: StripeStore
+  readonly #format: PackedFormat
+  readonly #clock: Clock
+  readonly #builder = new RecordBatchBuilder()
+  #turnEndsMs = 0
+
+  constructor(machine: StripeMachine, format: PackedFormat, clock: Clock) {
+    this.#machine = machine
+    this.#store = must(machine.stored, 'only a log that is stored is compacted')
+    this.#format = format
+    this.#clock = clock
+  }
+
+  /** The first chunks that have positions in [from, to), as many as make a step. */
+  async next(from: Position, to: Position): Promise<readonly Chunk[]> {
+    const { log } = this.#store
+    const chunks = from < to ? await log.chunks(await log.chunkBaseAt(Math.max(from, this.#machine.start)), to, STEP.chunks) : []
+    let bytes = 0
+    return chunks.filter((chunk) => {
+      bytes += chunk.bytes
+      return bytes - chunk.bytes < STEP.bytes
+    })
+  }
+
+  /** Shows each message of the chunks to `visit`, in order. */
+  async look(chunks: readonly Chunk[], visit: (position: Position, key: MessageKey | undefined) => void): Promise<void> {
+    const cursor = new RecordCursor()
+    const keeps = (delta: number, key: MessageKey | undefined): boolean => {
+      visit(cursor.position + delta, key)
+      return true
+    }
+    for (const batch of await this.#read(chunks)) {
+      cursor.reset(batch)
+      while (cursor.next()) {
+        if (cursor.packed !== undefined) this.#format.thin(batch.bytes.subarray(cursor.payloadStart, cursor.end), keeps)
+        if (this.#isTurnOver) await this.#nextTurn()
+      }
+    }
+  }
+
+  /** Leaves in the chunks what `keeps` says. Resolves when that is durable: from then on anybody may let their entries go. */
+  async thin(chunks: readonly Chunk[], keeps: Keeps): Promise<Thinned> {
+    const batches = await this.#read(chunks)
+    const operations: KvOperation[] = []
+    const thinned = { keptBytes: 0, leftFilesBytes: 0, leftStoreBytes: 0 }
+    for (const chunk of chunks) {
+      const own = batches.filter(({ basePosition }) => basePosition >= chunk.base && basePosition < chunk.end)
+      const { run, isChanged } = await this.#runOf(chunk, own, keeps)
+      const isInFiles = chunk.extent?.count !== 0
+      if (!isChanged && !isInFiles) {
+        thinned.keptBytes += chunk.bytes
+        continue
+      }
+      this.#replace(chunk, run, operations)
+      thinned.keptBytes += run?.bytes.length ?? 0
+      thinned[isInFiles ? 'leftFilesBytes' : 'leftStoreBytes'] += chunk.bytes
+    }
+    if (operations.length === 0 || this.#machine.isAbandoned) return thinned
+    const { writer } = this.#store
+    this.#machine.tail.evictStored((chunks.at(-1) as Chunk).end)
+    writer.add(operations, chunks.reduce((sum, { bytes }) => sum + bytes, 0) - thinned.keptBytes)
+    await writer.persist()
+    return thinned
+  }
+
+  /** What stays of a chunk; undefined for nothing. Records keep their positions and their counts. */
+  async #runOf(chunk: Chunk, batches: readonly RecordBatch[], keeps: Keeps): Promise<{ run: RecordBatch | undefined; isChanged: boolean }> {
+    const builder = this.#builder
+    const cursor = new RecordCursor()
+    const keepsOfRecord = (delta: number, key: MessageKey | undefined, isTombstone: boolean): boolean =>
+      keeps(cursor.position + delta, key, isTombstone)
+    let isChanged = false
+    for (const batch of batches) {
+      cursor.reset(batch)
+      while (cursor.next()) {
+        const { packed } = cursor
+        const name = must(batch.topics[cursor.topic], 'a record has a topic of its batch')
+        const left = packed === undefined ? 'all' : this.#format.thin(batch.bytes.subarray(cursor.payloadStart, cursor.end), keepsOfRecord)
+        isChanged ||= left !== 'all'
+        if (left === 'all') builder.copy(batch, cursor, builder.topic(name), chunk.base)
+        else if (left !== 'none' && packed !== undefined)
+          builder.appendPacked(builder.topic(name), { ...packed, newestMs: left.newestMs }, left.payload, cursor.position - chunk.base)
+        if (this.#isTurnOver) await this.#nextTurn()
+      }
+    }
+    const run = builder.recordCount === 0 ? undefined : builder.build()
+    run?.stamp(chunk.base, chunk.appendTimeMs, batches[0]?.term ?? 0)
+    return { run, isChanged }
+  }
+
+  #replace({ base, end, appendTimeMs, topicIds, extent }: Chunk, run: RecordBatch | undefined, operations: KvOperation[]): void {
+    const { keys } = this.#store.log
+    const key = keys.run(must(topicIds.length === 1 ? topicIds[0] : undefined, 'a partition has one topic'), base)
+    const moved = { ...must(extent, 'a partition is of type segment'), count: 0, isTrimmed: true }
+    operations.push(
+      { key, value: run && encodeHeld(key, run.recordCount, run.bytes) },
+      { key: keys.chunk(base), value: run && encodeChunk(end, appendTimeMs, run.bytes.length, topicIds, moved) },
+    )
+  }
+
+  async #read(chunks: readonly Chunk[]): Promise<readonly RecordBatch[]> {
+    const sets = await this.#store.records.ofChunks(chunks, new Set(chunks.flatMap(({ topicIds }) => topicIds)))
+    this.#turnEndsMs = this.#clock.monotonic() + TURN_MS_MAX
+    return sets.flat()
+  }
+
+  get #isTurnOver(): boolean {
+    return this.#clock.monotonic() >= this.#turnEndsMs
+  }
+
+  async #nextTurn(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.after(0, resolve))
+    this.#turnEndsMs = this.#clock.monotonic() + TURN_MS_MAX
+  }
+}

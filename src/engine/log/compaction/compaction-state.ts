@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// How far one replica has compacted its log. It belongs to the records that this replica has, so it is in no snapshot, and goes when they are fetched anew.
+//
+//   value := clean to u64 | clean bytes u64 | (first position u64 | end position u64 | time u64)*
+import { readUint64, uint64Bytes } from '#base/bytes'
+import type { Position } from '#contract/client/engine-client'
+import { damaged } from '../key-layout.ts'
+
+/** Tombstones at positions from `first` to before `end`. The messages that they replace went at `sinceMs`, or earlier. */
+export interface Tombstones {
+  readonly first: Position
+  readonly end: Position
+  readonly sinceMs: number
+}
+
+export interface CompactionState {
+  /** Before this position no key is there twice. */
+  readonly cleanTo: Position
+  /** What was left of the log before it. */
+  readonly cleanBytes: number
+  /** Ascending, and all before `cleanTo`. */
+  readonly tombstones: readonly Tombstones[]
+}
+
+export const NEVER_COMPACTED: CompactionState = Object.freeze({ cleanTo: 0, cleanBytes: 0, tombstones: [] })
+
+const HEAD_BYTES = 16
+const TOMBSTONES_BYTES = 24
+
+export const encodeCompactionState = ({ cleanTo, cleanBytes, tombstones }: CompactionState): Buffer =>
+  Buffer.concat([cleanTo, cleanBytes, ...tombstones.flatMap(({ first, end, sinceMs }) => [first, end, sinceMs])].map(uint64Bytes))
+
+/** Throws dataDamaged. */
+export function decodeCompactionState(value: Buffer): CompactionState {
+  if (value.length < HEAD_BYTES || (value.length - HEAD_BYTES) % TOMBSTONES_BYTES !== 0)
+    throw damaged(`the state of its compaction has ${value.length} bytes`)
+  const tombstones: Tombstones[] = []
+  for (let at = HEAD_BYTES; at < value.length; at += TOMBSTONES_BYTES)
+    tombstones.push({ first: readUint64(value, at), end: readUint64(value, at + 8), sinceMs: readUint64(value, at + 16) })
+  return { cleanTo: readUint64(value, 0), cleanBytes: readUint64(value, 8), tombstones }
+}

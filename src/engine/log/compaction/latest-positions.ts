@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// The latest position of each key in a stretch of a log, in memory of a fixed size. Keys are known by 128 bits of hash, as in Kafka's cleaner: chance does not make two keys
+// equal, and a producer who makes them so on purpose could as well write to the key itself.
+import type { Position } from '#contract/client/engine-client'
+import type { MessageKey } from '#contract/client/partition-client'
+
+/** A slot has four words of hash, and the distance of the position to the base plus one: 0 in a free slot. */
+const SLOT_WORDS = 5
+const LOAD_MAX = 0.75
+const DISTANCE_MAX = 0xffff_fffe
+/** 40 MiB. */
+export const KEYS_MAX = LOAD_MAX * 2 ** 21
+
+export class LatestPositions {
+  readonly #base: Position
+  readonly #seed: number
+  readonly #slots: Uint32Array
+  readonly #mask: number
+  readonly #hash = new Uint32Array(4)
+  #room: number
+
+  /** For so many keys at positions from `base` on. `seed` keeps producers from knowing which keys crowd the same slots. */
+  constructor(base: Position, keyCount: number, seed: number) {
+    const slotCount = 2 ** Math.ceil(Math.log2(Math.max(1, keyCount) / LOAD_MAX))
+    this.#base = base
+    this.#seed = seed | 0
+    this.#slots = new Uint32Array(slotCount * SLOT_WORDS)
+    this.#mask = slotCount - 1
+    this.#room = Math.max(1, keyCount)
+  }
+
+  /** Positions ascend. False when there is no room. */
+  set(key: MessageKey, position: Position): boolean {
+    const at = this.#slotOf(key)
+    if (position - this.#base > DISTANCE_MAX) return false
+    if (this.#slots[at + 4] === 0) {
+      if (this.#room === 0) return false
+      this.#room--
+      this.#slots.set(this.#hash, at)
+    }
+    this.#slots[at + 4] = position - this.#base + 1
+    return true
+  }
+
+  /** -1 for a key that was not set. */
+  get(key: MessageKey): Position {
+    const stored = this.#slots[this.#slotOf(key) + 4] as number
+    return stored === 0 ? -1 : this.#base + stored - 1
+  }
+
+  /** Where the slot of the key begins, or the free one that it would get. Leaves its hash in `#hash`. */
+  #slotOf(key: MessageKey): number {
+    const slots = this.#slots
+    const hash = this.#hash
+    hashKey(key, this.#seed, hash)
+    for (let slot = (hash[0] as number) & this.#mask; ; slot = (slot + 1) & this.#mask) {
+      const at = slot * SLOT_WORDS
+      if (slots[at + 4] === 0) return at
+      if (slots[at] === hash[0] && slots[at + 1] === hash[1] && slots[at + 2] === hash[2] && slots[at + 3] === hash[3]) return at
+    }
+  }
+}
+
+/**
+ * Takes the key in by words, the last one filled up with zeros, with two rounds of the HalfSipHash permutation for each and eight at the end. The four words of its state
+ * are the hash.
+ */
+function hashKey({ bytes, start, end }: MessageKey, seed: number, hash: Uint32Array): void {
+  let a = seed
+  let b = end - start
+  let c = 0x6c79_6765
+  let d = 0x7465_6462
+  for (let at = start, last = end + 4 * 4; at < last; at += 4) {
+    const word = at + 4 <= end ? bytes.readInt32LE(at) : at < end ? bytes.readUIntLE(at, end - at) : 0
+    d ^= word
+    for (let round = 0; round < 2; round++) {
+      a = (a + b) | 0
+      b = rotated(b, 5) ^ a
+      c = (c + d) | 0
+      d = rotated(d, 8) ^ c
+      a = (rotated(a, 16) + d) | 0
+      d = rotated(d, 7) ^ a
+      c = (c + b) | 0
+      b = rotated(b, 13) ^ c
+      c = rotated(c, 16)
+    }
+    a ^= word
+  }
+  hash[0] = a
+  hash[1] = b
+  hash[2] = c
+  hash[3] = d
+}
+
+const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+// Compacts one replica of a log of packed records, so that of each key the latest message stays (D-806). A pass learns the latest position of the keys that have come since the
+// last one, as many as there is memory for, and then goes through the log from its start. It may end at any step: the next one begins with the same keys again.
+import { must } from '#base/assert'
+import type { Clock } from '#base/port/clock'
+import type { Kv } from '#base/port/kv'
+import type { Position } from '#contract/client/engine-client'
+import type { Compaction, PackedFormat } from '#contract/client/partition-client'
+import { CHUNK_SPAN_MS_MAX } from '../chunk-builder.ts'
+import { keysOfLog } from '../key-layout.ts'
+import type { SegmentStore } from '../segment-retention.ts'
+import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
+import { ChunkThinning } from './chunk-thinning.ts'
+import { type CompactionState, decodeCompactionState, encodeCompactionState, NEVER_COMPACTED } from './compaction-state.ts'
+import { KEYS_MAX, LatestPositions } from './latest-positions.ts'
+import { Survivors } from './survivors.ts'
+
+const CHUNKS_STEP = 1000
+/** Smaller files are not closed for a pass: that costs several syncs. */
+const FILE_BYTES_MIN = 256 * 1024
+/** Files are given back during a pass when so much has left them, and the store is told to give back room when so much has been replaced in it. */
+const RECLAIM_BYTES = 64 * 1024 * 1024
+
+export interface CompactionParts {
+  readonly kv: Pick<Kv, 'get' | 'compact'>
+  readonly clock: Clock
+  /** Of this log alone. */
+  readonly files: SegmentStore
+  /** Keys that one pass learns. */
+  readonly keysMax?: number
+}
+
+/** Runs a step of a pass when no other upkeep is under way. Resolves with undefined instead, when the pass is to end. */
+export type Step = <Result>(work: () => Promise<Result>) => Promise<Result | undefined>
+
+/** What has come since the last pass, and is old enough for the next one. */
+interface Dirty {
+  to: Position
+  bytes: number
+  oldestMs: number
+}
+
+export class LogCompaction {
+  readonly #machine: StripeMachine
+  readonly #store: StripeStore
+  readonly #parts: CompactionParts
+  #state = NEVER_COMPACTED
+  #dirty = dirtyAfter(NEVER_COMPACTED)
+  /** Of the log, when the state was read. */
+  #replacements = -1
+
+  constructor(machine: StripeMachine, parts: CompactionParts) {
+    this.#machine = machine
+    this.#store = must(machine.stored, 'only a log that is stored is compacted')
+    this.#parts = parts
+  }
+
+  /** Makes passes, if one is due, until what was old enough at their beginning is compacted. Resolves with the bytes that have gone. Rejects with dataDamaged. */
+  async run(rules: Compaction, format: PackedFormat, upkeep: Step): Promise<number> {
+    const machine = this.#machine
+    const { count } = machine.replacement
+    const isSame = (): boolean => machine.replacement.count === count && !machine.isPartial && !machine.isAbandoned
+    const step: Step = (work) => upkeep(() => machine.replacement.care(async () => (isSame() ? await work() : undefined)))
+    if ((await step(() => this.#load())) === undefined || !(await this.#survey(rules, step)) || !this.#isDue(rules)) return 0
+    // Only closed files are removed.
+    if ((await step(() => this.#closeFile())) === undefined || !(await this.#survey(rules, step))) return 0
+    const thinning = new ChunkThinning(machine, format, this.#parts.clock)
+    const { to } = this.#dirty
+    let bytes = 0
+    do {
+      const gone = await this.#pass(rules, to, thinning, step)
+      if (gone === undefined) break
+      bytes += gone
+    } while (this.#state.cleanTo < to)
+    return bytes
+  }
+
+  async #load(): Promise<true> {
+    const { count } = this.#machine.replacement
+    if (count === this.#replacements) return true
+    await this.#store.writer.persist()
+    const value = await this.#parts.kv.get(this.#store.log.keys.compaction)
+    this.#state = value === undefined ? NEVER_COMPACTED : decodeCompactionState(value)
+    this.#dirty = dirtyAfter(this.#state)
+    this.#replacements = count
+    return true
+  }
+
+  /** Adds the chunks to what is dirty that have become old enough. A log at rest costs no read. False when the pass is to end. */
+  async #survey({ lagMinMs }: Compaction, step: Step): Promise<boolean> {
+    const { log } = this.#store
+    const dirty = this.#dirty
+    const bound = Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo)
+    const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : this.#parts.clock.realtime() - lagMinMs - CHUNK_SPAN_MS_MAX
+    while (dirty.to < bound) {
+      const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.to), bound, CHUNKS_STEP))
+      if (chunks === undefined) return false
+      for (const { end, bytes, appendTimeMs } of chunks) {
+        if (end > bound || appendTimeMs > newestMs) return true
+        dirty.to = end
+        dirty.bytes += bytes
+        dirty.oldestMs = Math.min(dirty.oldestMs, appendTimeMs)
+      }
+      if (chunks.length < CHUNKS_STEP) dirty.to = bound
+    }
+    return true
+  }
+
+  #isDue({ dirtyRatioMin, lagMaxMs = Number.POSITIVE_INFINITY, tombstoneMs }: Compaction): boolean {
+    const nowMs = this.#parts.clock.realtime()
+    const { bytes, oldestMs } = this.#dirty
+    // Retention may have removed some since.
+    const allBytes = Math.min(this.#state.cleanBytes + bytes, this.#store.writer.storedBytes)
+    if (bytes > 0 && (bytes >= dirtyRatioMin * allBytes || oldestMs <= nowMs - lagMaxMs)) return true
+    return this.#state.tombstones.some(({ first, sinceMs }) => sinceMs <= nowMs - tombstoneMs && first < this.#machine.end - 1)
+  }
+
+  async #closeFile(): Promise<true> {
+    const { files } = this.#parts
+    if (files.pressure().bytes >= FILE_BYTES_MIN) await files.beginFile?.()
+    await this.#store.writer.persist()
+    return true
+  }
+
+  /** Resolves with the bytes that have gone; with undefined when it has ended early. */
+  async #pass({ tombstoneMs }: Compaction, dirtyTo: Position, thinning: ChunkThinning, step: Step): Promise<number | undefined> {
+    const { clock } = this.#parts
+    const learned = await this.#learn(dirtyTo, thinning, step)
+    if (learned === undefined) return undefined
+    const { to } = learned
+    const { tombstones } = this.#state
+    const survivors = new Survivors({ ...learned, last: this.#machine.end - 1, tombstones, expiredMs: clock.realtime() - tombstoneMs })
+    const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }
+    for (let from: Position | undefined = 0; from < to; ) {
+      const at: Position = from
+      from = await step(async () => {
+        const chunks = await thinning.next(at, to)
+        const next = chunks.at(-1)?.end ?? to
+        const thinned = await thinning.thin(chunks, (position, key, isTombstone) => survivors.keeps(position, key, isTombstone))
+        for (const { bytes } of chunks) sum.before += bytes
+        sum.kept += thinned.keptBytes
+        sum.leftFiles += thinned.leftFilesBytes
+        sum.leftStore += thinned.leftStoreBytes
+        if (sum.leftFiles < RECLAIM_BYTES && next < to) return next
+        sum.leftFiles = 0
+        await this.#reclaim(next)
+        return next
+      })
+      if (from === undefined) return undefined
+    }
+    return await step(async () => {
+      await this.#save({ cleanTo: to, cleanBytes: sum.kept, tombstones: survivors.tombstones(Math.ceil(clock.realtime())) })
+      if (sum.leftStore >= RECLAIM_BYTES) await this.#parts.kv.compact?.(keysOfLog(this.#machine.log))
+      return Math.max(0, sum.before - sum.kept)
+    })
+  }
+
+  /** The latest positions of the keys from the last pass on, and where they end: at `dirtyTo`, or where there was no room for a further key. */
+  async #learn(dirtyTo: Position, thinning: ChunkThinning, step: Step): Promise<{ latest: LatestPositions; to: Position } | undefined> {
+    const { clock, keysMax = KEYS_MAX } = this.#parts
+    const base = Math.min(Math.max(this.#state.cleanTo, this.#machine.start), dirtyTo)
+    const latest = new LatestPositions(base, Math.min(keysMax, dirtyTo - base), clock.monotonic() * 1000)
+    let to = dirtyTo
+    for (let from: Position | undefined = base; from < to; ) {
+      const at: Position = from
+      from = await step(async () => {
+        const chunks = await thinning.next(at, to)
+        await thinning.look(chunks, (position, key) => {
+          if (position >= base && position < to && key !== undefined && !latest.set(key, position)) to = position
+        })
+        return chunks.at(-1)?.end ?? to
+      })
+      if (from === undefined) return undefined
+    }
+    return { latest, to }
+  }
+
+  /** All chunks before `movedTo` are in the store, durably: the Raft log may begin with the first record that is still in it. */
+  async #reclaim(movedTo: Position): Promise<void> {
+    const { writer, log } = this.#store
+    const written = writer.writtenIndex
+    const first = await log.firstEntryFrom(movedTo)
+    if (this.#machine.isAbandoned) return
+    this.#machine.releaseBefore(first ?? Math.min(written, await writer.persist()) + 1)
+    await this.#parts.files.reclaim()
+  }
+
+  async #save(state: CompactionState): Promise<void> {
+    const { writer, log } = this.#store
+    this.#state = state
+    this.#dirty = dirtyAfter(state)
+    writer.add([{ key: log.keys.compaction, value: encodeCompactionState(state) }], 0)
+    await writer.persist()
+  }
+}
+
+const dirtyAfter = ({ cleanTo }: CompactionState): Dirty => ({ to: cleanTo, bytes: 0, oldestMs: Number.POSITIVE_INFINITY })

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// A Kafka batch with only some of its records, for compaction. Records are copied as they are, and the header keeps base time, last offset delta and producer: so each record keeps
+// its offset and time, and a consumer goes on behind the batch although its last records are gone (D-808).
+import { isPlatformError } from '#base/error'
+import type { Compression } from '#base/port/compression'
+import type { KeepsMessage, Remainder } from '#contract/client/partition-client'
+import { CODEC } from './compression/decompress.ts'
+import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, NONE, seal, writeInt64 } from './kafka-batch.ts'
+import { KafkaRecordCursor } from './kafka-record-cursor.ts'
+
+/** The records that stay. */
+interface Kept {
+  /** All records, decompressed. */
+  readonly bytes: Buffer
+  /** Start and end of each stretch of records that stay, one after the other. */
+  readonly bounds: number[]
+  count: number
+  newestMs: number
+}
+
+export function thinBatch(compression: Compression, batch: Buffer, keeps: KeepsMessage): Remainder {
+  const kept = keptOf(compression, batch, keeps)
+  if (kept === undefined || kept.count === batch.readInt32BE(BATCH_AT.count)) return 'all'
+  if (kept.count === 0) return 'none'
+  const plain = joined(kept)
+  const zipped = codecOf(batch) === CODEC.none ? undefined : compression.gzip(plain)
+  const isZipped = zipped !== undefined && zipped.length < plain.length
+  const payload = Buffer.concat([batch.subarray(0, KAFKA_HEADER_BYTES), isZipped ? zipped : plain])
+  payload.writeInt32BE(payload.length - BATCH_AT.leaderEpoch, BATCH_AT.length)
+  payload.writeUInt16BE((attributesOf(batch) & ~BATCH_ATTRIBUTE.codecMask) | (isZipped ? CODEC.gzip : CODEC.none), BATCH_AT.attributes)
+  writeInt64(payload, kept.newestMs, BATCH_AT.newestTime)
+  payload.writeInt32BE(kept.count, BATCH_AT.count)
+  seal(payload)
+  return { payload, newestMs: Math.max(0, kept.newestMs) }
+}
+
+/** Undefined for a batch that can't be read. */
+function keptOf(compression: Compression, batch: Buffer, keeps: KeepsMessage): Kept | undefined {
+  try {
+    const records = new KafkaRecordCursor(compression, batch)
+    const kept: Kept = { bytes: records.bytes, bounds: [], count: 0, newestMs: NONE }
+    const { bounds } = kept
+    const key = { bytes: records.bytes, start: 0, end: 0 }
+    while (records.next()) {
+      key.start = records.key.start
+      key.end = records.key.end
+      if (!keeps(records.offsetDelta, records.key.isNull ? undefined : key, records.value.isNull)) continue
+      if (bounds.at(-1) === records.start) bounds[bounds.length - 1] = records.end
+      else bounds.push(records.start, records.end)
+      kept.count++
+      kept.newestMs = Math.max(kept.newestMs, records.timeMs)
+    }
+    return Number.isSafeInteger(kept.newestMs) ? kept : undefined
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return undefined
+  }
+}
+
+function joined({ bytes, bounds }: Kept): Buffer {
+  const stretches: Buffer[] = []
+  for (let at = 0; at < bounds.length; at += 2) stretches.push(bytes.subarray(bounds[at], bounds[at + 1]))
+  return Buffer.concat(stretches)
+}
