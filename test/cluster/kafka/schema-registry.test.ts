@@ -7,8 +7,9 @@ import { MetaCluster } from '../meta-cluster.ts'
 
 const PASSWORD = 'password:of-the-operator'
 const ADMIN = `admin:${PASSWORD}`
-/** `syntax = "proto3"; package p; message Old { int32 a = 1; } message New { string b = 1; }`, as protoc describes it. */
-const DESCRIPTOR = 'CgdhLnByb3RvEgFwIhAKA09sZBIJCgFhGAEgASgFIhAKA05ldxIJCgFiGAEgASgJYgZwcm90bzM='
+/** The file descriptor of `message Old { int32 a = 1; } message New { string b = 1; google.protobuf.Duration c = 2; }`. */
+const DESCRIPTOR =
+  'CgdhLnByb3RvEgFwGh5nb29nbGUvcHJvdG9idWYvZHVyYXRpb24ucHJvdG8iEAoDT2xkEgkKAWEYASABKAUiNgoDTmV3EgkKAWIYASABKAkSJAoBYxgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbmIGcHJvdG8z'
 
 const record = (name: string, ...fields: object[]): string => JSON.stringify({ type: 'record', name, namespace: 'plant', fields })
 const TEMP = { name: 'temp', type: 'double' }
