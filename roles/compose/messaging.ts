@@ -12,7 +12,15 @@ import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
-import { Broker, type ClusterSide, composeKafka, decodeMessageProperties, encodeMessageProperties, KafkaFormat } from '#protocol'
+import {
+  Broker,
+  type ClusterSide,
+  composeKafka,
+  decodeMessageProperties,
+  decompress,
+  encodeMessageProperties,
+  KafkaFormat,
+} from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AdminView, NodeView, OtherApis } from '../admin.ts'
 import { raftGroupReport } from '../group-ids.ts'
@@ -59,6 +67,7 @@ export function composeMessaging(
     tables: meta.tables,
     standing: cluster?.side.standing,
     properties,
+    decompress: (codec, bytes) => decompress(ports.compression, codec, bytes),
     storeWhole: (filters) => broker.shared.router.storeWhole('connectors', filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })

@@ -209,6 +209,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   pg: ['src/runtime/source/', 'src/connector/sink/postgresql/'],
   mysql2: ['src/runtime/source/', 'src/connector/sink/mysql/'],
   redis: ['src/runtime/source/', 'src/connector/sink/redis/'],
+  kafkajs: ['src/connector/sink/kafka/', 'src/connector/source/kafka/'],
   amqplib: ['src/connector/sink/rabbitmq/'],
   mongodb: ['src/connector/sink/mongodb/'],
   aws4fetch: ['src/connector/sink/files/'],

@@ -7,6 +7,7 @@ import type { LogId, Position, StorageType } from '#contract/client/engine-clien
 import type { OutgoingMessage, PublishOwner, ShardSequences, ShardStore } from '#messaging'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { fillTemplate, textOf } from '../sink/template.ts'
+import type { SourceServices } from '../source/source.ts'
 import { DeadLetters } from './dead-letters.ts'
 import { Delivery } from './delivery.ts'
 import { Lane } from './lane.ts'
@@ -49,6 +50,7 @@ export interface RunServices {
   /** Memory for records that each connector may have now. */
   readonly bufferBytes: () => number
   readonly publish: PublishMessage
+  readonly decompress: SourceServices['decompress']
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

@@ -18,6 +18,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import type { ShardStore } from '#messaging'
 import { type ConnectorTable, type Definition, filtersOf } from '../definition/definition.ts'
 import type { SecretPlaces } from '../definition/secrets.ts'
+import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import type { PublishMessage, RunCounters } from './connector-run.ts'
 import { Keeper, type KeeperParts } from './keeper.ts'
@@ -54,6 +55,7 @@ export interface ConnectorHost {
   /** Messages of QoS 0 are stored, too, when their topics match one of these filters. */
   storeWhole(filters: readonly string[]): void
   readonly publish: PublishMessage
+  readonly decompress: SourceServices['decompress']
 }
 
 const REVIEW_MS = 1_000
@@ -265,6 +267,7 @@ export class Connectors implements Component {
         counters: this.#counters,
         frame,
         publish,
+        decompress: this.#host.decompress,
         messageBytesMax: this.#messageBytesMax,
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),
       },

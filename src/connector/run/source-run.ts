@@ -56,6 +56,7 @@ export class SourceRun implements Run {
       clock,
       hashing: ports.hashing,
       socket: (address, handler) => sources.socket(address, handler),
+      decompress: services.decompress,
       messageBytesMax,
     })
   }

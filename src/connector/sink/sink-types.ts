@@ -7,6 +7,7 @@ import { DIRECTORY_SINK } from './files/directory-sink.ts'
 import { S3_SINK } from './files/s3-sink.ts'
 import { HTTP_SINK } from './http/http-sink.ts'
 import { INFLUXDB_SINK } from './influxdb/influxdb-sink.ts'
+import { KAFKA_SINK } from './kafka/kafka-sink.ts'
 import { MONGODB_SINK } from './mongodb/mongodb-sink.ts'
 import { MQTT_SINK } from './mqtt/mqtt-sink.ts'
 import { MYSQL_SINK } from './mysql/mysql-sink.ts'
@@ -18,6 +19,7 @@ import type { SinkType } from './sink.ts'
 export const SINK_TYPES: readonly SinkType[] = Object.freeze([
   HTTP_SINK,
   MQTT_SINK,
+  KAFKA_SINK,
   POSTGRESQL_SINK,
   MYSQL_SINK,
   REDIS_SINK,

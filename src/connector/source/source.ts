@@ -69,6 +69,8 @@ export interface SourceServices {
   readonly clock: Clock
   readonly hashing: Pick<Hashing, 'hmac' | 'isEqual'>
   readonly socket: SourceClients['socket']
+  /** The records of a Kafka batch, by the number of its codec. Throws invalid and tooLarge. */
+  readonly decompress: (codec: number, bytes: Buffer) => Buffer
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

@@ -40,14 +40,16 @@ export function ConnectorForm({ api, types, names, acting, text, before }: Conne
       {type !== undefined && (
         <>
           {before === undefined && <Field key={chosen} name="name" label="Name" value={freeName(chosen, names)} isRequired />}
-          <Field
-            name="filter"
-            label="Topics"
-            placeholder="plant/#"
-            note={`One topic filter, or several with commas between${type.direction === 'in' ? '. Empty: all topics there' : ''}`}
-            value={filtersText(before)}
-            isRequired={type.direction !== 'in'}
-          />
+          {type.settings.properties?.['filter'] === undefined && (
+            <Field
+              name="filter"
+              label="Topics"
+              placeholder="plant/#"
+              note={`One topic filter, or several with commas between${type.direction === 'in' ? '. Empty: all topics there' : ''}`}
+              value={filtersText(before)}
+              isRequired={type.direction !== 'in'}
+            />
+          )}
           <SettingsFields key={`settings ${chosen}`} type={type} values={before?.settings ?? {}}>
             <Field
               name="where"

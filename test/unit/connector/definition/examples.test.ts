@@ -19,7 +19,7 @@ it('the examples for targets are accepted, and show what becomes of a message', 
       Object.fromEntries(
         [...words.matchAll(/(\w+)=(?:'([^']*)'|(\S+))/g)].map(([, key, quoted, plain = '']) => [
           key,
-          quoted ?? (/^\d+$/.test(plain) ? Number(plain) : plain),
+          quoted ?? (/^(\d+|true)$/.test(plain) ? JSON.parse(plain) : plain),
         ]),
       ),
     ],

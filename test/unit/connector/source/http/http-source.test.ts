@@ -25,7 +25,16 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
   const socket = (): never => {
     throw new Error('nothing is called')
   }
-  const services = { name: 'hooks', cluster: 'c1', filtersBefore: [], clock, hashing, socket, messageBytesMax: 1 << 20 }
+  const services = {
+    name: 'hooks',
+    cluster: 'c1',
+    filtersBefore: [],
+    clock,
+    hashing,
+    socket,
+    decompress: () => assert.fail('nothing is compressed'),
+    messageBytesMax: 1 << 20,
+  }
   const parsed = HTTP_SOURCE.schema.parse(settings)
   const source = HTTP_SOURCE.open(parsed, ['#'], services)
   const inlet: Inlet = {

@@ -34,6 +34,7 @@ async function connected({ settings = {}, sequences = [], filtersBefore = ['plan
     filtersBefore,
     clock,
     hashing: { hmac: () => Buffer.alloc(0), isEqual: () => false },
+    decompress: () => assert.fail('nothing is compressed'),
     messageBytesMax: 1000,
     socket: (to: SocketAddress, given: SocketHandler) => {
       address = to

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the target and the source for Kafka share: settings that say where the cluster is, the client, and what its errors mean.
+import type kafkajs from 'kafkajs'
+import type { Kafka, SASLOptions } from 'kafkajs'
+import { z } from 'zod'
+import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import { messageOf } from '#base/error'
+import { loadOptional } from '#base/optional-package'
+import type { Passage } from '../passage.ts'
+import { AUTHORITY, connectionOutcome } from '../server.ts'
+import { DURATION, isLinkLocal } from '../setting.ts'
+
+const BROKER = /^([\w.-]+|\[[\da-f:.]+\]):(\d{1,5})$/i
+const BROKERS = z.string().transform((text, check): readonly string[] => {
+  const brokers = text.split(',').map((broker) => broker.trim())
+  for (const broker of brokers) {
+    const host = BROKER.exec(broker)?.[1]
+    if (host === undefined || !URL.canParse(`kafka://${broker}`)) check.addIssue('expected HOST:PORT, or several with commas between them')
+    else if (isLinkLocal(host)) check.addIssue(`${host} is an address that only this machine and its neighbours know`)
+  }
+  return brokers
+})
+
+export const TOPIC_NAME = z.string().regex(KAFKA_TOPIC_NAME, 'expected a topic of Kafka: 1 to 249 letters, digits, ".", "_" or "-"')
+
+export const CLUSTER_SETTINGS = z.strictObject({
+  brokers: BROKERS.describe('Some brokers of the cluster: host1:9092,host2:9092.').meta({ examples: ['host:9092'] }),
+  username: z.string().optional().describe('User name for SASL.'),
+  password: z.string().optional().describe('Its password, as "${env:CONNECTOR_KAFKA}".'),
+  mechanism: z.enum(['plain', 'scram-sha-256', 'scram-sha-512']).default('plain').describe('Of SASL. "plain" shows the password: use TLS.'),
+  tls: z.boolean().default(false).describe('Connects with TLS. So does a connector that has `ca` or `client_cert`.'),
+  ca: AUTHORITY,
+  client_cert: z.string().includes('-----BEGIN').optional().describe('Certificate to show to the brokers, in PEM: "${file:client.pem}".'),
+  client_key: z.string().includes('-----BEGIN').optional().describe('Its key, in PEM: "${file:client.key}".'),
+  hops_max: z.number().int().min(1).max(100).default(1).describe('A message that was passed on so often before is left out.'),
+  timeout: DURATION.default(30_000).describe('A request that is not answered in this time has failed.'),
+})
+export type ClusterSettings = z.output<typeof CLUSTER_SETTINGS>
+
+export const CLUSTER_SECRETS: readonly string[] = ['password', 'client_key']
+
+/** The cluster is known by the first of its brokers. */
+export const passageOf = ({ brokers, hops_max: hopsMax }: ClusterSettings, cluster: string): Passage => ({
+  cluster,
+  url: `kafka://${brokers[0]}`,
+  hopsMax,
+})
+
+export interface KafkaClient {
+  readonly library: typeof kafkajs
+  readonly kafka: Kafka
+}
+
+/** Connects to nothing. Rejects with platformUnsupported when the package is missing. */
+export async function openClient(settings: ClusterSettings, name: string): Promise<KafkaClient> {
+  const { brokers, username, password = '', mechanism, tls, ca, client_cert: cert, client_key: key, timeout } = settings
+  const { default: library } = await loadOptional('kafkajs', () => import('kafkajs'))
+  await calmRequestQueues()
+  const kafka = new library.Kafka({
+    clientId: `robustmq-${name}`,
+    brokers: [...brokers],
+    ssl: (tls || ca !== undefined || cert !== undefined) && { ca, cert, key },
+    ...(username !== undefined && { sasl: { mechanism, username, password } as SASLOptions }),
+    connectionTimeout: Math.min(timeout, 10_000),
+    requestTimeout: timeout,
+    // Enough to try each broker. The runtime does the waiting, and shows why.
+    retry: { retries: brokers.length, initialRetryTime: 100, maxRetryTime: 500 },
+    logLevel: library.logLevel.NOTHING,
+  })
+  return { library, kafka }
+}
+
+/** kafkajs 2.2.4 looks into the queue of each connection every millisecond, also when it is empty. A request that has to wait starts the timer again. */
+async function calmRequestQueues(): Promise<void> {
+  const { prototype } = (await import('kafkajs/src/network/requestQueue/index.js')).default
+  const schedule = prototype.scheduleCheckPendingRequests
+  if (schedule.name === 'scheduleWhenPending') return
+  prototype.scheduleCheckPendingRequests = function scheduleWhenPending() {
+    if (this.pending.length > 0) schedule.call(this)
+  }
+}
+
+interface KafkaError extends Error {
+  /** Name of an error code of the protocol. */
+  readonly type?: string
+}
+
+/** The client wraps an error once for each layer that has tried again. */
+export function causeOf(error: unknown): KafkaError {
+  let cause = error instanceof Error ? error : new Error(String(error))
+  while (cause.name.startsWith('KafkaJS') && cause.cause instanceof Error) cause = cause.cause
+  return cause
+}
+
+const OF_SET_UP =
+  /AUTHORIZATION_FAILED|SASL|^UNSUPPORTED_|^INVALID_(TOPIC|GROUP_ID|SESSION_TIMEOUT|REQUIRED_ACKS)|^INCONSISTENT_GROUP|^POLICY/
+
+/** Of an error that is not about a record. */
+export function troubleOf(error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } {
+  const cause = causeOf(error)
+  const isSetUp = OF_SET_UP.test(cause.type ?? '') || /SASL|DoesNotSupport/.test(cause.name) || connectionOutcome(cause).kind === 'blocked'
+  return { kind: isSetUp ? 'blocked' : 'retry', reason: messageOf(cause) }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// The properties of a message as the headers of a Kafka record, and back. The names are those that the listener for Kafka clients uses.
+import type { IHeaders } from 'kafkajs'
+import type { MessageProperties } from '#contract/client/message-client'
+import type { SinkRecord } from '../sink.ts'
+
+export const HEADER = Object.freeze({
+  id: 'robustmq-id',
+  topic: 'mqtt.topic',
+  qos: 'mqtt.qos',
+  retain: 'mqtt.retain',
+  payloadFormat: 'mqtt.payload_format',
+  contentType: 'mqtt.content_type',
+  responseTopic: 'mqtt.response_topic',
+  correlationData: 'mqtt.correlation_data',
+})
+const OWN_NAMES: readonly string[] = Object.values(HEADER)
+
+export type Header = readonly [name: string, value: string | Buffer]
+
+/** MQTT writes the length of a text, or of binary data, with two bytes. */
+const PROPERTY_BYTES_MAX = 0xffff
+/** Clients of MQTT may close their connection for these [MQTT-1.5.4]. */
+const UNFIT_CHARACTER = /[\p{Control}\p{Noncharacter_Code_Point}]/u
+
+/** A user property that has the name of one of the other headers is left out: a publisher must not choose its id or its topic. */
+export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, further: readonly Header[]): readonly Header[] {
+  const { isText, contentType, responseTopic, correlationData } = properties
+  const own: readonly (readonly [string, string | Buffer | undefined])[] = [
+    [HEADER.id, id],
+    [HEADER.topic, topic],
+    [HEADER.qos, String(qos)],
+    [HEADER.retain, retain ? '1' : undefined],
+    [HEADER.payloadFormat, isText === true ? '1' : undefined],
+    [HEADER.contentType, contentType],
+    [HEADER.responseTopic, responseTopic],
+    [HEADER.correlationData, correlationData],
+  ]
+  return [...further.filter(([name]) => !OWN_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
+}
+
+/** As the client takes them. Values of one name keep their order. */
+export function byName(headers: readonly Header[]): Record<string, (string | Buffer)[]> {
+  const values = Object.create(null) as Record<string, (string | Buffer)[]>
+  for (const [name, value] of headers) {
+    values[name] ??= []
+    values[name].push(value)
+  }
+  return values
+}
+
+/** What MQTT can't carry is left out. `place`: user properties that follow the headers. */
+export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly (readonly [string, string])[]): MessageProperties {
+  const userProperties: (readonly [string, string])[] = []
+  const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
+  for (const [name, values] of Object.entries(headers)) {
+    // Templates take the first property of a name: a header must not pass for the key.
+    if (propertyText(Buffer.from(name)) === undefined || name.startsWith('kafka.')) continue
+    for (const value of [values].flat()) {
+      if (!Buffer.isBuffer(value)) continue
+      const text = propertyText(value)
+      if (name === HEADER.correlationData) found.correlationData = value.length <= PROPERTY_BYTES_MAX ? value : undefined
+      else if (text === undefined) continue
+      else if (name === HEADER.contentType) found.contentType = text
+      else if (name === HEADER.responseTopic && /^[^+#]+$/.test(text)) found.responseTopic = text
+      else if (name === HEADER.payloadFormat) found.isText = text === '1' && utf8Text(payload) !== undefined
+      else userProperties.push([name, text])
+    }
+  }
+  userProperties.push(...place)
+  return found
+}
+
+/** The key of a record as a user property; none when it is too long for one. */
+export function keyProperties(key: Buffer | null): readonly (readonly [string, string])[] {
+  if (key === null) return []
+  const text = propertyText(key)
+  if (text !== undefined) return [['kafka.key', text]]
+  const encoded = key.toString('base64')
+  return encoded.length <= PROPERTY_BYTES_MAX ? [['kafka.key_base64', encoded]] : []
+}
+
+function propertyText(bytes: Buffer): string | undefined {
+  const text = bytes.length > PROPERTY_BYTES_MAX ? undefined : utf8Text(bytes)
+  return text === undefined || UNFIT_CHARACTER.test(text) ? undefined : text
+}
+
+function utf8Text(bytes: Buffer): string | undefined {
+  const text = bytes.toString()
+  return !text.includes('\ufffd') || bytes.equals(Buffer.from(text)) ? text : undefined
+}

@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+// Produces messages to a Kafka cluster, whose replicas in sync confirm each. The id of a record is a header.
+import type { Message, Producer } from 'kafkajs'
+import { z } from 'zod'
+import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { markLeaving, mayLeave, type Passage } from '../passage.ts'
+import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
+import { CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, openClient, passageOf, troubleOf } from './kafka-client.ts'
+import { byName, type Header, headersOf } from './kafka-headers.ts'
+
+const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
+const SCHEMA = z.strictObject({
+  brokers,
+  topic: TEMPLATE.refine(({ texts }) => KAFKA_TOPIC_NAME.test(texts.join('x')), 'a topic of Kafka has letters, digits, ".", "_" and "-"')
+    .prefault('mqtt')
+    .describe('Topic in Kafka: readings, or mqtt.${topic.0}.'),
+  // In place of the key that all connectors have, so that the order on the way is that of the partitions.
+  key: TEMPLATE.optional().describe('Key of the record. Messages with one key keep their order. By default their topic.'),
+  payload: TEMPLATE.optional().describe('Value of the record. By default the payload as it is.'),
+  headers: z.record(z.string().min(1), TEMPLATE).default({}).describe('Further headers: { site = "${topic.1}" }.'),
+  compression: z.enum(['none', 'gzip']).default('none').describe('Of the batches that are sent.'),
+  ...CONNECTION,
+})
+type Settings = z.output<typeof SCHEMA>
+
+/** Half of the batch that Kafka takes by default. A larger record is sent alone, so that its refusal touches no other. */
+const REQUEST_BYTES_MAX = 512 * 1024
+const RECORD_OVERHEAD_BYTES = 32
+const OF_RECORD = /^(MESSAGE_TOO_LARGE|RECORD_LIST_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP)$/
+/** A topic that is created at its first use is unknown for a moment. */
+const CREATION_MS = 10_000
+
+interface KafkaRecord {
+  readonly topic: string
+  readonly key: string
+  /** Null removes the key from a compacted topic. */
+  readonly value: Buffer | null
+  readonly headers: readonly Header[]
+  readonly timeMs: number
+}
+
+/** With its place among the records of a write. */
+type Numbered = KafkaRecord & { readonly index: number }
+
+class KafkaSink implements Sink {
+  readonly #settings: Settings
+  readonly #services: SinkServices
+  #producer: Promise<Producer> | undefined
+  /** Since when requests fail for a topic that is not there. */
+  #unknownSinceMs: number | undefined
+
+  constructor(settings: Settings, services: SinkServices) {
+    this.#settings = settings
+    this.#services = services
+  }
+
+  reach(): Promise<WriteOutcome> {
+    return this.#send([])
+  }
+
+  async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    const passage = passageOf(this.#settings, this.#services.cluster)
+    const refused: Refusal[] = []
+    const leaving: Numbered[] = []
+    for (const [index, record] of records.entries()) {
+      try {
+        if (mayLeave(record.properties, passage)) leaving.push({ index, ...kafkaRecordOf(this.#settings, record, passage) })
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+        refused.push({ index, reason: error.message })
+      }
+    }
+    for (const request of requestsOf(leaving)) {
+      const outcome = await this.#send(request)
+      const { index } = request[0] as Numbered
+      if (outcome.kind === 'refused' && request.length === 1) refused.push({ index, reason: outcome.reason })
+      else if (outcome.kind === 'retry' && index > 0)
+        return { ...outcome, taken: { count: index, refused: refused.filter((one) => one.index < index) } }
+      else if (outcome.kind !== 'done') return outcome
+    }
+    return { kind: 'done', refused }
+  }
+
+  async close(): Promise<void> {
+    await disconnect(this.#producer)
+  }
+
+  async #send(records: readonly KafkaRecord[]): Promise<WriteOutcome> {
+    const { timeout, compression } = this.#settings
+    this.#producer ??= connectProducer(this.#settings, this.#services.name)
+    const producer = this.#producer
+    const topicMessages = byTopic(records)
+    try {
+      const connected = await producer
+      if (records.length === 0) return { kind: 'done' }
+      await connected.sendBatch({ topicMessages, acks: -1, timeout, compression: compression === 'gzip' ? 1 : 0 })
+      this.#unknownSinceMs = undefined
+      return { kind: 'done' }
+    } catch (error) {
+      const { type = '', message } = causeOf(error)
+      if (OF_RECORD.test(type)) return { kind: 'refused', reason: message }
+      // The next request begins with new connections and metadata. Another lane may have seen to that already.
+      if (this.#producer === producer) {
+        this.#producer = undefined
+        void disconnect(producer)
+      }
+      if (type !== 'UNKNOWN_TOPIC_OR_PARTITION') return troubleOf(error)
+      const nowMs = this.#services.clock.monotonic()
+      this.#unknownSinceMs ??= nowMs
+      const reason = `the cluster lacks a topic, and does not create it: ${topicMessages.map(({ topic }) => topic).join(' or ')}`
+      return { kind: nowMs - this.#unknownSinceMs < CREATION_MS ? 'retry' : 'blocked', reason }
+    }
+  }
+}
+
+async function connectProducer(settings: Settings, name: string): Promise<Producer> {
+  const { library, kafka } = await openClient(settings, name)
+  // When this client repeats a request, it leaves out partitions that have moved to a broker which has answered already, and reports success.
+  const producer = kafka.producer({ createPartitioner: library.Partitioners.DefaultPartitioner, retry: { retries: 0 } })
+  try {
+    await producer.connect()
+    return producer
+  } catch (error) {
+    await disconnect(Promise.resolve(producer))
+    throw error
+  }
+}
+
+const disconnect = async (producer: Promise<Producer> | undefined): Promise<void> =>
+  await producer?.then((connected) => connected.disconnect()).catch(() => undefined)
+
+/** Throws invalid when the record makes no topic. */
+function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkRecord, passage: Passage): KafkaRecord {
+  const name = fillTemplate(topic, record, textOf)
+  // Kafka's own topics begin with two underscores.
+  if (!KAFKA_TOPIC_NAME.test(name) || (name.startsWith('__') && topic.places.length > 0))
+    throw new PlatformError(ERROR_CODES.invalid, `'${name}' is no topic of Kafka to produce to`)
+  const value = payload === undefined ? record.payload : Buffer.from(fillTemplate(payload, record, textOf))
+  const further = Object.entries(headers).map(([header, template]): Header => [header, fillTemplate(template, record, textOf)])
+  const passedOn = markLeaving(record.properties, passage).filter(([header]) => !Object.hasOwn(headers, header))
+  return {
+    topic: name,
+    key: key === undefined ? record.topic : fillTemplate(key, record, textOf),
+    value: record.retain && record.payload.length === 0 ? null : value,
+    headers: headersOf(record, [...passedOn, ...further]),
+    timeMs: record.timeMs,
+  }
+}
+
+function requestsOf(records: readonly Numbered[]): readonly (readonly Numbered[])[] {
+  const requests: Numbered[][] = []
+  let room = 0
+  for (const record of records) {
+    const { key, value, headers } = record
+    const bytes = headers.reduce(
+      (sum, [name, text]) => sum + name.length + text.length,
+      RECORD_OVERHEAD_BYTES + key.length + (value?.length ?? 0),
+    )
+    if (bytes > room) {
+      requests.push([])
+      room = REQUEST_BYTES_MAX
+    }
+    requests.at(-1)?.push(record)
+    room -= bytes
+  }
+  return requests
+}
+
+function byTopic(records: readonly KafkaRecord[]): { topic: string; messages: Message[] }[] {
+  const topics = new Map<string, Message[]>()
+  for (const { topic, key, value, headers, timeMs } of records) {
+    const messages = topics.get(topic) ?? []
+    topics.set(topic, messages)
+    messages.push({ key, value, headers: byName(headers), timestamp: String(Math.floor(timeMs)) })
+  }
+  return [...topics].map(([topic, messages]) => ({ topic, messages }))
+}
+
+export const KAFKA_SINK = sinkType({
+  type: 'kafka',
+  summary: 'Produces messages to a topic of a Kafka cluster.',
+  schema: SCHEMA,
+  secrets: CLUSTER_SECRETS,
+  batch: () => ({ records: 500, waitMs: 50 }),
+  open: (settings, services) => new KafkaSink(settings, services),
+  preview: (settings, record) => {
+    const { topic, key, value, headers } = kafkaRecordOf(settings, record, passageOf(settings, ''))
+    return { topic, key, value: value?.toString() ?? null, headers: headers.map(([name, text]) => [name, textOf(text)]) }
+  },
+})

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Consumes topics of a Kafka cluster and publishes here. With a target of type 'kafka' it makes a bridge in both directions.
+import { CLUSTER_SECRETS, passageOf } from '../../sink/kafka/kafka-client.ts'
+import { markEntering } from '../../sink/passage.ts'
+import { fillTemplate, textOf } from '../../sink/template.ts'
+import { topicFor } from '../../sink/topic-name.ts'
+import { type Source, sourceType } from '../source.ts'
+import { Membership } from './membership.ts'
+import { KAFKA_SETTINGS } from './settings.ts'
+
+export const KAFKA_SOURCE = sourceType({
+  type: 'kafka-source',
+  summary: 'Consumes topics of a Kafka cluster and publishes here.',
+  schema: KAFKA_SETTINGS,
+  secrets: CLUSTER_SECRETS,
+  open: (settings, topics, services): Source => {
+    let membership: Membership | undefined
+    return {
+      receive: (open) => {
+        membership = new Membership(settings, topics, services, open)
+        return membership.receive()
+      },
+      close: () => membership?.close(),
+    }
+  },
+  publishedAs: (settings, message, cluster) => ({
+    topic: topicFor(settings.topic, message),
+    payload:
+      settings.payload === undefined || message.payload.length === 0
+        ? message.payload
+        : Buffer.from(fillTemplate(settings.payload, message, textOf)),
+    qos: 1,
+    retain: settings.retain,
+    properties: { ...message.properties, userProperties: markEntering(message.properties, passageOf(settings, cluster)) },
+  }),
+})

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+// One stay in a consumer group, until the first failure. An offset is committed when its record and all before it are stored here.
+import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
+import { causeOf, type KafkaClient, openClient, passageOf, troubleOf } from '../../sink/kafka/kafka-client.ts'
+import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
+import { mayEnter } from '../../sink/passage.ts'
+import { ReceivedMessage } from '../received-message.ts'
+import type { Inlet, OpenInlet, SourceEnd, SourceServices } from '../source.ts'
+import type { Settings } from './settings.ts'
+
+/** Records that are handed in together, and then waited for. */
+const WINDOW_RECORDS = 500
+/** So long the group waits for a node that has died, before the one that takes over gets the partitions. */
+const SESSION_MS = 10_000
+const FETCH_WAIT_MS = 500
+const FETCH_BYTES_MAX = 4 * 1024 * 1024
+/** What the last commit and leaving the group may delay the end by. */
+const LEAVE_MS = 2_000
+
+/** Records that are on their way into the logs. */
+interface Window {
+  waiting: number
+  readonly settled: (isSafe: boolean) => void
+}
+
+export class Membership {
+  readonly #settings: Settings
+  readonly #topics: readonly string[]
+  readonly #services: SourceServices
+  readonly #inlet: Inlet
+  readonly #ended: Promise<SourceEnd>
+  #resolve: (end: SourceEnd) => void = () => {}
+  #isEnded = false
+  #consumer: Consumer | undefined
+  #window: Window | undefined
+
+  constructor(settings: Settings, topics: readonly string[], services: SourceServices, open: OpenInlet) {
+    this.#settings = settings
+    this.#topics = topics
+    this.#services = services
+    this.#inlet = open({ settled: (_tag, isSafe) => this.#settled(isSafe) })
+    this.#ended = new Promise((resolve) => {
+      this.#resolve = resolve
+    })
+  }
+
+  async receive(): Promise<SourceEnd> {
+    const joining = this.#join().catch((error: unknown) => this.#fail(error))
+    const end = await this.#ended
+    // A consumer that is disconnected while it joins goes on afterwards.
+    const leaving = joining.then(() => this.#consumer?.disconnect()).catch(() => undefined)
+    await new Promise<void>((resolve) => {
+      const timer = this.#services.clock.after(LEAVE_MS, resolve)
+      void leaving.then(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
+    return end
+  }
+
+  close(): void {
+    this.#end({ kind: 'retry', reason: 'the connector has stopped' })
+  }
+
+  async #join(): Promise<void> {
+    const { name, cluster } = this.#services
+    const { group: groupId = `robustmq-${cluster}-${name}`, start } = this.#settings
+    const client = await openClient(this.#settings, name)
+    provideCodecs(client, this.#services.decompress)
+    const consumer = client.kafka.consumer({
+      groupId,
+      sessionTimeout: SESSION_MS,
+      maxWaitTimeInMs: FETCH_WAIT_MS,
+      maxBytes: FETCH_BYTES_MAX,
+      allowAutoTopicCreation: false,
+      retry: { retries: 3, restartOnFailure: async () => false },
+    })
+    this.#consumer = consumer
+    consumer.on(consumer.events.CRASH, ({ payload }) => this.#fail(payload.error))
+    consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#inlet.worked())
+    await consumer.connect()
+    // Also with 'latest': an offset that retention has passed must not lead to the end, nor a partition that is added.
+    await consumer.subscribe({ topics: [...this.#topics], fromBeginning: true })
+    const ends = start === 'latest' ? await endsOfNewTopics(client, groupId, this.#topics) : []
+    if (this.#isEnded) return
+    const running = consumer.run({ eachBatchAutoResolve: false, eachBatch: (batch) => this.#takeBatch(batch) })
+    // They are committed before the first fetch.
+    for (const end of ends) consumer.seek(end)
+    await running
+  }
+
+  /** The client hands over one batch at a time, and commits what is resolved after each. */
+  async #takeBatch({ batch, resolveOffset, heartbeat }: EachBatchPayload): Promise<void> {
+    for (let at = 0; at < batch.messages.length && !this.#isEnded; at += WINDOW_RECORDS) {
+      const records = batch.messages.slice(at, at + WINDOW_RECORDS)
+      if (!(await this.#store(records.map((record) => this.#messageOf(batch, record))))) return
+      resolveOffset((records.at(-1) as KafkaMessage).offset)
+      await heartbeat()
+    }
+  }
+
+  /** False when some may not be stored: the stay has ended then. */
+  #store(messages: readonly ReceivedMessage[]): Promise<boolean> {
+    const passage = passageOf(this.#settings, this.#services.cluster)
+    return new Promise((settled) => {
+      this.#window = { waiting: messages.length, settled }
+      for (const message of messages) {
+        if (this.#isEnded) return
+        if (mayEnter(message.properties, passage)) this.#inlet.take(message, -1, 0)
+        else this.#settled(true)
+      }
+    })
+  }
+
+  #settled(isSafe: boolean): void {
+    const window = this.#window
+    if (!isSafe) this.#end({ kind: 'retry', reason: 'messages could not be stored here, and are read again' })
+    else if (window !== undefined && --window.waiting === 0) window.settled(true)
+  }
+
+  #messageOf(
+    { topic, partition }: EachBatchPayload['batch'],
+    { key, value, headers = {}, offset, timestamp }: KafkaMessage,
+  ): ReceivedMessage {
+    const payload = value ?? Buffer.alloc(0)
+    const place = [...keyProperties(key), ['kafka.topic', topic], ['kafka.partition', String(partition)], ['kafka.offset', offset]] as const
+    const properties = propertiesOf(headers, payload, place)
+    const original = this.#settings.original_topic ? properties.userProperties?.find(([name]) => name === HEADER.topic)?.[1] : undefined
+    // Producers choose the time, and may give none, or one that is no date.
+    const timeMs = /^\d{1,14}$/.test(timestamp) ? Number(timestamp) : this.#services.clock.realtime()
+    return new ReceivedMessage(original ?? topic, payload, properties, { timeMs, qos: 1, retain: false, expirySeconds: undefined })
+  }
+
+  #fail(error: unknown): void {
+    const isMissing = causeOf(error).type === 'UNKNOWN_TOPIC_OR_PARTITION'
+    this.#end(isMissing ? { kind: 'retry', reason: `the cluster has no topic ${this.#topics.join(' or ')}` } : troubleOf(error))
+  }
+
+  #end(end: SourceEnd): void {
+    this.#isEnded = true
+    this.#window?.settled(false)
+    this.#resolve(end)
+  }
+}
+
+/** The client knows gzip only, and sets no limit to what it makes of a batch. */
+function provideCodecs({ library: { CompressionCodecs, CompressionTypes } }: KafkaClient, decompress: SourceServices['decompress']): void {
+  const { GZIP, Snappy, LZ4, ZSTD } = CompressionTypes
+  const { compress } = CompressionCodecs[GZIP]() as { readonly compress: unknown }
+  for (const codec of [GZIP, Snappy, LZ4, ZSTD] as const)
+    CompressionCodecs[codec] = () => ({
+      ...(codec === GZIP && { compress }),
+      decompress: async (bytes: Buffer) => decompress(codec, bytes),
+    })
+}
+
+/** Where the partitions end, of those topics of which the group has no offset at all. */
+async function endsOfNewTopics({ kafka }: KafkaClient, groupId: string, topics: readonly string[]): Promise<TopicPartitionOffset[]> {
+  const admin = kafka.admin()
+  try {
+    await admin.connect()
+    const ends: TopicPartitionOffset[] = []
+    for (const { topic, partitions } of await admin.fetchOffsets({ groupId, topics: [...topics] })) {
+      if (partitions.some(({ offset }) => offset !== '-1')) continue
+      for (const { partition, high } of await admin.fetchTopicOffsets(topic)) ends.push({ topic, partition, offset: high })
+    }
+    return ends
+  } finally {
+    await admin.disconnect()
+  }
+}
