@@ -9,6 +9,7 @@ import { hasWildcard } from './topic-filter.ts'
 type Shape = string
 
 const LITERAL = '.'
+const NOWHERE: readonly number[] = []
 
 interface Index {
   /** Of the filters with wildcards. */
@@ -37,9 +38,11 @@ export class FilterList<Item extends { readonly filter: string }> {
     this.#index ??= indexOf(this.items)
     const { shapes, places } = this.#index
     const levels = topic.split('/')
-    const filters = shapes.flatMap((shape) => filterOf(shape, levels) ?? [])
-    if (!hasWildcard(topic)) filters.push(topic)
-    const found = filters.flatMap((filter) => places.get(filter) ?? [])
+    const found = hasWildcard(topic) ? [] : [...(places.get(topic) ?? NOWHERE)]
+    for (const shape of shapes) {
+      const filter = filterOf(shape, levels)
+      if (filter !== undefined) for (const place of places.get(filter) ?? NOWHERE) found.push(place)
+    }
     return found.sort((a, b) => a - b).map((place) => this.items[place] as Item)
   }
 }
@@ -68,7 +71,13 @@ function filterOf(shape: Shape, levels: readonly string[]): string | undefined {
   if (shape.endsWith('#') ? levels.length < shape.length - 1 : levels.length !== shape.length) return undefined
   // A leading wildcard never matches a topic that begins with '$' [MQTT-4.7.2-1].
   if (shape[0] !== LITERAL && levels[0]?.startsWith('$')) return undefined
-  const filled = Array.from(shape, (kind, at) => (kind === LITERAL ? (levels[at] as string) : kind))
-  // Rules that rewrite subscriptions search with a filter in place of a topic: its wildcards equal no literal level.
-  return filled.some((level, at) => shape[at] === LITERAL && hasWildcard(level)) ? undefined : filled.join('/')
+  let filter = ''
+  for (let at = 0; at < shape.length; at++) {
+    const isLiteral = shape[at] === LITERAL
+    const level = (isLiteral ? levels[at] : shape[at]) as string
+    // Rules that rewrite subscriptions search with a filter in place of a topic: its wildcards equal no literal level.
+    if (isLiteral && hasWildcard(level)) return undefined
+    filter += at === 0 ? level : `/${level}`
+  }
+  return filter
 }
