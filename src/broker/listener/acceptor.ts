@@ -34,6 +34,8 @@ const REFUSALS = Object.freeze({
 
 /** A connection that would have to wait for longer is turned away: its client has lost patience by then, or will soon. */
 const WAIT_MS_MAX = 5_000
+/** Connections that wait go on together, up to this much later than the rate allows: then their sessions are opened by one read, one write and one fsync. */
+const GROUP_MS = 25
 
 export class Acceptor {
   readonly #listeners: ListenerSet
@@ -47,6 +49,9 @@ export class Acceptor {
   /** Connections by address. */
   readonly #sources = new Map<string, number>()
   #connections = 0
+  /** The newest group of connections that wait, and when it goes on. */
+  #group: Channel[] = []
+  #groupDueMs = Number.NEGATIVE_INFINITY
 
   /** `accept` makes the handler of a connection; `refused` is told of each one over a limit. The handler says when it is gone: `released`. */
   constructor(
@@ -105,15 +110,26 @@ export class Acceptor {
       this.#rate.take(-1, maxConnectRate)
       return this.#refuse(channel, REFUSALS.rate)
     }
-    if (waitMs > 0) {
-      // Nothing is read from it, so nothing is done for it.
-      channel.pause()
-      this.#clock.after(waitMs, () => channel.resume())
-    }
+    if (waitMs > 0) this.#hold(channel, waitMs)
     this.#sources.set(source, fromSource + 1)
     this.#connections++
     this.#counts.set(listener, count + 1)
     return this.#accept(channel, listener)
+  }
+
+  /** Nothing is read from the channel for at least `waitMs`, so nothing is done for it. */
+  #hold(channel: Channel, waitMs: number): void {
+    channel.pause()
+    const dueMs = this.#clock.monotonic() + waitMs
+    if (dueMs > this.#groupDueMs) {
+      const group: Channel[] = []
+      this.#group = group
+      this.#groupDueMs = dueMs + GROUP_MS
+      this.#clock.after(waitMs + GROUP_MS, () => {
+        for (const held of group.splice(0)) held.resume()
+      })
+    }
+    this.#group.push(channel)
   }
 
   #refuse(channel: Channel, refusal: Refusal): ChannelHandler {

@@ -228,6 +228,32 @@ describe('listener set', () => {
 })
 
 describe('acceptor', () => {
+  it('lets connections beyond the rate go on in groups, and none before the rate allows it', async () => {
+    const stage = new Stage()
+    const limits = { maxConnectRate: 100, connectionsPerIpMax: 0 }
+    const acceptor = new Acceptor(
+      stage.set({ name: 'a', connectionsMax: 1000 }),
+      1000,
+      () => HANDLER,
+      () => assert.fail('none is refused'),
+      () => limits,
+      stage.clock,
+    )
+    await acceptor.start()
+    let paused = 0
+    const resumedAtMs: number[] = []
+    const channel = { remote: '192.0.2.1:1', pause: () => paused++, resume: () => resumedAtMs.push(stage.nowMs) } as unknown as Channel
+    for (let times = 0; times < 107; times++) stage.listeners[0]?.accept?.(channel)
+    assert.equal(paused, 7)
+    for (const { atMs, fire } of stage.timers.splice(0)) {
+      stage.nowMs = atMs
+      fire()
+    }
+    // The rate allows one every 10 ms.
+    assert.deepEqual(resumedAtMs, [35, 35, 35, 65, 65, 65, 95])
+    await acceptor.stop()
+  })
+
   it('closes what is over the limit of its listener or of the node, and takes more when there is room again', async () => {
     const stage = new Stage()
     const taken: ListenerSettings[] = []
