@@ -160,7 +160,9 @@ export function mergeClaims(subscriber: Subscriber, subscriptions: readonly Subs
   const all = claimOf(subscriptions)
   assert(all !== undefined, 'a claim has a subscription')
   const local = subscriptions.filter(({ noLocal }) => !noLocal)
-  return { ...all, subscriber, own: local.length === subscriptions.length ? all : claimOf(local) }
+  const { qos, retainAsPublished, identifiers } = all
+  // No spread: V8 gives each object that is spread and then extended a hidden class of its own, and a fan-out reads thousands of targets in one loop.
+  return { qos, retainAsPublished, identifiers, subscriber, own: local.length === subscriptions.length ? all : claimOf(local) }
 }
 
 function claimOf(subscriptions: readonly Subscription[]): Claim | undefined {

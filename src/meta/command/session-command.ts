@@ -132,7 +132,7 @@ export function decodeSessionCommand(type: number, body: Buffer): SessionCommand
 function decodeFields(type: number, key: SessionKey, reader: FieldReader): SessionCommand {
   switch (type) {
     case COMMAND.openSession:
-      return { ...decodeOpen(key, reader), claim: undefined }
+      return decodeOpen(key, reader)
     case COMMAND.openOwnSession: {
       const open = decodeOpen(key, reader)
       const user = reader.flag() ? readUser(reader) : undefined
@@ -162,13 +162,13 @@ function decodeFields(type: number, key: SessionKey, reader: FieldReader): Sessi
   }
 }
 
-function decodeOpen(key: SessionKey, reader: FieldReader): Omit<OpenCommand, 'claim'> {
+function decodeOpen(key: SessionKey, reader: FieldReader): OpenCommand {
   const cleanStart = reader.flag()
   const expirySeconds = reader.uint32()
   const nowMs = reader.uint64()
   const owner = readOwner(reader)
   assert(owner !== undefined, 'a session is opened by somebody')
-  return { kind: 'open', key, owner, cleanStart, expirySeconds, nowMs, will: reader.optionalBlob() }
+  return { kind: 'open', key, owner, cleanStart, expirySeconds, nowMs, will: reader.optionalBlob(), claim: undefined }
 }
 
 const begin = (key: SessionKey): FieldWriter => new FieldWriter(VERSION).text(key.tenant).text(key.clientId)

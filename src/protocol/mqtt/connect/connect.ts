@@ -112,7 +112,8 @@ export async function openSession(
   const nowMs = await context.away.settleBefore(key, packet.cleanStart)
   if (packet.cleanStart) await context.shares.ending(clientId)
   const request = {
-    ...key,
+    tenant: TENANT,
+    clientId,
     owner: context.identity(),
     cleanStart: packet.cleanStart,
     expirySeconds,

@@ -6,9 +6,9 @@ import type { SessionCore } from '../session/session-core.ts'
 import type { Arrival } from './listed-client.ts'
 
 export const arrivalOf = ({ version, cleanStart }: ConnectPacket, rest: Omit<Arrival, 'protocolVersion' | 'cleanStart'>): Arrival => ({
-  ...rest,
   protocolVersion: version,
   cleanStart,
+  ...rest,
 })
 
 export function tellConnected(
