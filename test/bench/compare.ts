@@ -1,121 +1,98 @@
 // SPDX-License-Identifier: Apache-2.0
-// RobustMQ beside other MQTT brokers that are installed here, under the loads that people have: processor time of the broker for each message, and how long messages take.
+// RobustMQ beside the other MQTT brokers that are installed here, under the loads that people have. Prints a table with ratios and goals; docs/performance.md explains its rows.
 //
-//   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--most FILE] [PART-OF-A-SCENARIO ...]]
+//   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--goals FILE] [--check] [--list] [PART-OF-A-ROW ...]]
 //
-// With --most it fails when RobustMQ needs more than so many times the processor time of Mosquitto: {"one pair, QoS 0": 1.5}
+// With --check it fails when a goal is missed. That is for a quiet machine and a person: no test runs it.
 import { readFileSync } from 'node:fs'
-import { processorUs } from '../cluster/process-figures.ts'
-import { ServerProcess } from '../cluster/server-process.ts'
-import { type Contender, contenders } from './contenders.ts'
+import { resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { messageOf } from '#base/error'
+import { CONNECTION_ROWS } from './table/connection-rows.ts'
+import { Contenders } from './table/contenders.ts'
+import { BATCH_ROWS, NODE_ROWS, SCATTERED_ROWS } from './table/message-rows.ts'
+import { median, type Readings, type Row } from './table/row.ts'
 
-interface Scenario {
-  readonly name: string
-  readonly words: readonly string[]
+interface Goal {
+  /** A regular expression for the names of the rows that it holds for. */
+  readonly rows: string
+  readonly figure: string
+  /** The subject by whose figure RobustMQ's is divided; without one the goal is about the figure itself. */
+  readonly beside?: string
+  readonly most?: number
+  readonly least?: number
 }
 
-interface Result {
-  readonly connected: { readonly failed: number; readonly lost: number }
-  readonly sent: { readonly count: number }
-  readonly received: { readonly count: number; readonly p50Ms?: number; readonly p99Ms?: number }
-}
+const ROWS: readonly Row[] = [...CONNECTION_ROWS, ...NODE_ROWS, ...SCATTERED_ROWS, ...BATCH_ROWS]
 
-interface Figures {
-  /** Of the broker, for each message that it took and each that it gave. */
-  readonly processorUs: number
-  readonly p50Ms: number
-  readonly p99Ms: number
-  readonly missing: number
-}
-
-/** Clients, messages a second of all together, and bytes. */
-const pairs = (name: string, clients: number, rate: number, qos: number, size = 64): Scenario => ({
-  name: `${name}, QoS ${qos}`,
-  words: ['latency', '-c', String(clients), '-r', String(rate), '-q', String(qos), '-s', String(size), '-V', '3.1.1'],
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '1' },
+    seconds: { type: 'string', default: '2' },
+    beside: { type: 'string' },
+    goals: { type: 'string', default: fileURLToPath(new URL('../../../test/bench/goals.json', import.meta.url)) },
+    check: { type: 'boolean', default: false },
+    list: { type: 'boolean', default: false },
+  },
 })
 
-const SCENARIOS: readonly Scenario[] = [0, 1].flatMap((qos) => [
-  pairs('one pair, 300 messages a second', 1, 300, qos),
-  pairs('20 pairs, 500 messages a second each', 20, 10_000, qos),
-  pairs('200 pairs, 50 messages a second each', 200, 10_000, qos),
-  pairs('2,000 pairs, one message a second each', 2_000, 2_000, qos),
-  pairs('20 pairs, 1 KiB, 500 messages a second each', 20, 10_000, qos, 1024),
-])
-const WARM_UP: Scenario = pairs('warm-up', 20, 5_000, 1)
+const format = (value: number): string => value.toLocaleString('en', { maximumSignificantDigits: 3 })
 
-function options(words: readonly string[]) {
-  const left = [...words]
-  const given = { rounds: 3, seconds: 5, most: undefined as string | undefined, parts: [] as string[] }
-  for (let word = left.shift(); word !== undefined; word = left.shift()) {
-    if (word === '--rounds') given.rounds = Number(left.shift())
-    else if (word === '--seconds') given.seconds = Number(left.shift())
-    else if (word === '--most') given.most = left.shift()
-    else given.parts.push(word)
+/** Prints a line for each figure of a row, with the medians of the rounds. Returns how many goals are missed. */
+function report(row: Row, rounds: readonly Readings[], goals: readonly Goal[]): number {
+  const [[own, figures] = ['', {}], ...others] = rounds[0] ?? []
+  let missed = 0
+  for (const figure of Object.keys(figures)) {
+    const valuesOf = (subject: string): number[] => rounds.map((readings) => readings.get(subject)?.[figure] ?? Number.NaN)
+    // One round that loses messages is one too many.
+    const of = (subject: string): number => (figure === 'missing' ? Math.max(...valuesOf(subject)) : median(valuesOf(subject)))
+    const subjects = others.map(([subject]) => subject).filter((subject) => !Number.isNaN(of(subject)))
+    if (figure === 'missing' && [own, ...subjects].every((subject) => of(subject) === 0)) continue
+    const ratioTo = (subject: string): string => (figure === 'missing' ? '' : ` (${format(of(own) / of(subject))}×)`)
+    const verdicts = goals
+      .filter((goal) => goal.figure === figure && new RegExp(goal.rows).test(row.name))
+      .filter(({ beside }) => beside === undefined || subjects.includes(beside))
+      .map(({ beside, least = 0, most }) => {
+        const value = beside === undefined ? of(own) : of(own) / of(beside)
+        const isMet = value >= least && value <= (most ?? Number.POSITIVE_INFINITY)
+        if (!isMet) missed++
+        const bound = most === undefined ? `≥ ${format(least)}` : `≤ ${format(most)}`
+        return `${bound}${beside === undefined ? '' : `× ${beside}`}: ${isMet ? 'met' : 'MISSED'}`
+      })
+    const besides = subjects.map((subject) => `${subject} ${format(of(subject))}${ratioTo(subject)}`)
+    console.log(`| ${row.name} | ${figure} | ${format(of(own))} | ${besides.join('; ')} | ${verdicts.join('; ')} |`)
   }
-  return given
+  return missed
 }
 
-async function measure(contender: Contender, { words }: Scenario, seconds: number): Promise<Figures> {
-  const before = processorUs(contender)
-  const command = await ServerProcess.run([
-    'bench',
-    ...words,
-    '-h',
-    '127.0.0.1',
-    '-p',
-    String(contender.port),
-    '-d',
-    String(seconds),
-    '--json',
-  ])
-  await command.exited
-  const spentUs = processorUs(contender) - before
-  if (command.stdout === '') throw new Error(`${contender.name}: ${command.stderr.trim()}`)
-  const { sent, received } = JSON.parse(command.stdout) as Result
-  return {
-    processorUs: spentUs / Math.max(1, sent.count + received.count),
-    p50Ms: received.p50Ms ?? Number.NaN,
-    p99Ms: received.p99Ms ?? Number.NaN,
-    missing: sent.count - received.count,
-  }
-}
-
-const median = (values: readonly number[]): number => [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] as number
-
-function row(scenario: Scenario, name: string, all: readonly Figures[], reference: readonly Figures[] | undefined): string {
-  const of = (key: keyof Figures, figures: readonly Figures[] = all): number => median(figures.map((one) => one[key]))
-  const times = reference === undefined ? '' : (of('processorUs') / of('processorUs', reference)).toFixed(2)
-  const missing = all.reduce((sum, one) => sum + one.missing, 0)
-  return `| ${scenario.name} | ${name} | ${of('processorUs').toFixed(0)} | ${times} | ${of('p50Ms')} | ${of('p99Ms')} | ${missing} |`
-}
-
-async function main(): Promise<void> {
-  const { rounds, seconds, most, parts } = options(process.argv.slice(2))
-  const chosen = SCENARIOS.filter(({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)))
-  const allowed = most === undefined ? {} : (JSON.parse(readFileSync(most, 'utf8')) as Readonly<Record<string, number>>)
-  const field = await contenders()
-  const tooMuch: string[] = []
-  try {
-    for (const contender of field) await measure(contender, WARM_UP, 5)
-    console.log(
-      '| scenario | broker | processor us for a message in or out | times Mosquitto | p50 ms | p99 ms | missing |\n|---|---|---|---|---|---|---|',
-    )
-    for (const scenario of chosen) {
-      const figures = new Map<string, Figures[]>(field.map(({ name }) => [name, []]))
-      for (let round = 0; round < rounds; round++)
-        for (const contender of field) figures.get(contender.name)?.push(await measure(contender, scenario, seconds))
-      const reference = figures.get('Mosquitto')
-      for (const [name, all] of figures) console.log(row(scenario, name, all, reference))
-      const own = median((figures.get('RobustMQ') ?? []).map((one) => one.processorUs))
-      const times = own / median((reference ?? []).map((one) => one.processorUs))
-      if (times > (allowed[scenario.name] ?? Number.POSITIVE_INFINITY))
-        tooMuch.push(`${scenario.name}: ${times.toFixed(2)} times Mosquitto`)
+async function main(rows: readonly Row[]): Promise<void> {
+  const goals = JSON.parse(readFileSync(values.goals, 'utf8')) as readonly Goal[]
+  const contenders = new Contenders(values.beside === undefined ? undefined : resolve(values.beside))
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void contenders.stop().finally(() => process.exit(1)))
+  const beganMs = performance.now()
+  let missed = 0
+  console.log('| row | figure | RobustMQ | beside (RobustMQ is so many times that) | goal |\n|---|---|---|---|---|')
+  for (const row of rows) {
+    try {
+      const rounds: Readings[] = []
+      while (rounds.length < Number(values.rounds)) rounds.push(await row.measure(contenders, Number(values.seconds)))
+      missed += report(row, rounds, goals)
+    } catch (error) {
+      console.log(`| ${row.name} | not measured: ${messageOf(error).split('\n')[0]} | | | |`)
+      process.exitCode = 1
     }
-  } finally {
-    for (const contender of field) await contender.stop()
   }
-  for (const line of tooMuch) console.error(line)
-  process.exitCode = tooMuch.length > 0 ? 1 : 0
+  await contenders.stop()
+  console.log(`\n${missed} goals missed; ${Math.round((performance.now() - beganMs) / 1000)} s`)
+  if (values.check && missed > 0) process.exitCode = 1
 }
 
-await main()
+const chosen = ROWS.filter(({ name }) => positionals.length === 0 || positionals.some((part) => name.includes(part)))
+if (values.list) for (const { name } of chosen) console.log(name)
+else if (chosen.length > 0) await main(chosen)
+else {
+  console.error('no row has such a name: --list shows them')
+  process.exitCode = 2
+}

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { ServerProcess, TestLife } from './server-process.ts'
 
 /** Resident memory in KiB: now, and at its highest. Linux. */
-export function residentKiB({ pid }: ServerProcess): { readonly now: number; readonly peak: number } {
+export function residentKiB({ pid }: { readonly pid: number }): { readonly now: number; readonly peak: number } {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
   const field = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1])
   return { now: field('VmRSS'), peak: field('VmHWM') }

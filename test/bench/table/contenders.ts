@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// The brokers that `compare` finds here, each started on a port of its own, and all on the same core.
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { connect } from 'node:net'
+import { availableParallelism, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import type { IssuedPair } from '../../cluster/certificates.ts'
+import { MetaCluster } from '../../cluster/meta-cluster.ts'
+import { freePort, ServerProcess } from '../../cluster/server-process.ts'
+
+/** 'other build': RobustMQ from the executable that `--beside` names. */
+export type BrokerName = 'RobustMQ' | 'other build' | 'Mosquitto' | 'NATS' | 'Aedes' | 'bare Node.js'
+
+export interface Contender {
+  readonly port: number
+  /** Where subscribers connect, when that is another node. */
+  readonly subscriberPort?: number
+  readonly pids: readonly number[]
+  stop(): Promise<void>
+}
+
+export interface StartOptions {
+  /** The port speaks TLS. Not for NATS and Aedes. */
+  readonly tls?: IssuedPair
+  /** Tables of RobustMQ's configuration. */
+  readonly config?: string
+  /** Where RobustMQ has its data; a new directory without it. */
+  readonly directory?: string
+}
+
+/** Topics below it are kept in memory by the nodes that `shared` starts. */
+export const MEMORY_ROOT = 'memory'
+
+const CORES = availableParallelism()
+const CAN_PIN = CORES > 1 && has('taskset')
+const ONE_CORE = CAN_PIN ? ['taskset', '-c', '0'] : []
+const READY_MS_MAX = 10_000
+
+export class Contenders {
+  readonly #directory = mkdtempSync(join(tmpdir(), 'robustmq-compare-'))
+  readonly #otherBuild: string | undefined
+  readonly #shared = new Map<BrokerName, Contender | undefined>()
+  readonly #stops: (() => Promise<void> | void)[] = []
+
+  /** The load, which is this process, leaves the first core to the brokers. */
+  constructor(otherBuild: string | undefined) {
+    this.#otherBuild = otherBuild
+    if (CAN_PIN) pin(process.pid, `1-${CORES - 1}`)
+  }
+
+  newDirectory(): string {
+    return mkdtempSync(join(this.#directory, 'files-'))
+  }
+
+  /** One process for all rows, which `warmUp` is given once. Undefined when the broker is not installed. */
+  async shared(name: BrokerName, warmUp: (contender: Contender) => Promise<unknown>): Promise<Contender | undefined> {
+    if (this.#shared.has(name)) return this.#shared.get(name)
+    const contender = await this.start(name, { config: `[[topic]]\nfilter = "${MEMORY_ROOT}/#"\nstorage = "memory"\n` })
+    this.#shared.set(name, contender)
+    if (contender !== undefined) await warmUp(contender)
+    return contender
+  }
+
+  /** A new process. Undefined when the broker is not installed. */
+  async start(name: BrokerName, options: StartOptions = {}): Promise<Contender | undefined> {
+    if (name === 'RobustMQ') return this.#startNode(options)
+    if (name === 'other build') return this.#otherBuild === undefined ? undefined : this.#startNode(options, this.#otherBuild)
+    const port = await freePort()
+    const words = await this.#commandOf(name, port, options.tls)
+    return words && this.#startProgram(name, words, port)
+  }
+
+  /** Three nodes with three replicas: publishers connect to the first, subscribers to the second. */
+  async startCluster(): Promise<Contender> {
+    const stops: (() => Promise<void> | void)[] = []
+    const stop = async (): Promise<void> => {
+      for (const one of stops.splice(0).reverse()) await one()
+    }
+    this.#stops.push(stop)
+    const cluster = await MetaCluster.start({ after: (one) => stops.push(one) }, { settings: ['roles=meta,broker,engine'] })
+    const pids = cluster.nodes.map((node) => cluster.process(node).pid)
+    if (CAN_PIN) for (const pid of pids) pin(pid, '0')
+    return { port: cluster.process(1).port, subscriberPort: cluster.process(2).port, pids, stop }
+  }
+
+  async stop(): Promise<void> {
+    for (const stop of this.#stops.splice(0)) await stop()
+    rmSync(this.#directory, { recursive: true, force: true })
+  }
+
+  async #startNode({ tls, config = '', directory = this.newDirectory() }: StartOptions, executable?: string): Promise<Contender> {
+    const tlsPort = await freePort()
+    const settings = tls === undefined ? [] : [`mqtt.tls_port=${tlsPort}`, `tls.cert=${tls.cert}`, `tls.key=${tls.key}`]
+    const node = await ServerProcess.start({ directory, config, settings, prefix: ONE_CORE, ...(executable && { executable }) })
+    this.#stops.push(() => node.kill())
+    return { port: tls === undefined ? node.port : tlsPort, pids: [node.pid], stop: async () => void (await node.stop()) }
+  }
+
+  async #commandOf(name: BrokerName, port: number, tls: IssuedPair | undefined): Promise<readonly string[] | undefined> {
+    const directory = this.newDirectory()
+    const file = (lines: readonly string[]): string => {
+      writeFileSync(join(directory, 'settings'), `${lines.join('\n')}\n`)
+      return join(directory, 'settings')
+    }
+    if (name === 'Mosquitto') {
+      const program = ['mosquitto', '/usr/sbin/mosquitto'].find(has)
+      // Started by root it would become a user who may not read the key.
+      const secure = tls === undefined ? [] : [`certfile ${tls.cert}`, `keyfile ${tls.key}`, 'user root']
+      const lines = [`listener ${port} 127.0.0.1`, 'allow_anonymous true', 'max_queued_messages 0', 'set_tcp_nodelay true', ...secure]
+      return program === undefined ? undefined : [program, '-c', file(lines)]
+    }
+    if (name === 'NATS') {
+      const lines = ['server_name: bench', 'host: 127.0.0.1', `port: ${await freePort()}`, `jetstream { store_dir: "${directory}" }`]
+      return has('nats-server') ? ['nats-server', '-c', file([...lines, `mqtt { host: 127.0.0.1, port: ${port} }`])] : undefined
+    }
+    if (name === 'Aedes') {
+      const aedes = packageAt('aedes')
+      const program = `const { Aedes } = require(${JSON.stringify(aedes)}); Aedes.createBroker().then((broker) => require('node:net').createServer(broker.handle).listen(${port}, '127.0.0.1'))`
+      return aedes === undefined ? undefined : [process.execPath, '-e', program]
+    }
+    const bare = fileURLToPath(new URL('bare-server.js', import.meta.url))
+    return [process.execPath, bare, String(port), ...(tls === undefined ? [] : [tls.cert, tls.key])]
+  }
+
+  async #startProgram(name: string, words: readonly string[], port: number): Promise<Contender> {
+    const [program = '', ...rest] = [...ONE_CORE, ...words]
+    const child: ChildProcess = spawn(program, rest, { stdio: 'ignore' })
+    const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()))
+    const stop = async (): Promise<void> => {
+      child.kill('SIGKILL')
+      await exited
+    }
+    this.#stops.push(stop)
+    for (let waitedMs = 0; !(await answers(port)); waitedMs += 100) {
+      if (child.exitCode !== null || waitedMs > READY_MS_MAX) throw new Error(`${name} did not start`)
+      await sleep(100)
+    }
+    return { port, pids: [child.pid as number], stop }
+  }
+}
+
+/** All threads of a process. */
+function pin(pid: number, cores: string): void {
+  spawnSync('taskset', ['-a', '-cp', cores, String(pid)], { stdio: 'ignore' })
+}
+
+const answers = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = connect({ port, host: '127.0.0.1' })
+    socket.once('connect', () => resolve(socket.destroy() !== undefined))
+    socket.once('error', () => resolve(false))
+  })
+
+function has(program: string): boolean {
+  return spawnSync(program, ['--help'], { stdio: 'ignore' }).error === undefined
+}
+
+/** Installed by hand: `npm install --no-save aedes`. */
+function packageAt(name: string): string | undefined {
+  try {
+    return createRequire(import.meta.url).resolve(name)
+  } catch {
+    return undefined
+  }
+}

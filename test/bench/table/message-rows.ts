@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+// The rows about messages: lone ones, scattered ones, batches, three nodes, and long tables.
+import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { must } from '#base/assert'
+import { type BrokerName, type Contender, type Contenders, MEMORY_ROOT } from './contenders.ts'
+import { gather, idleTally, Peer } from './peer.ts'
+import { type Figures, median, percentile, type Readings, type Row } from './row.ts'
+import { runTraffic, type Traffic, type TrafficCost } from './traffic.ts'
+
+const pairs = (count: number, qos: Traffic['qos'], more: Partial<Traffic> = {}): Traffic => ({
+  shape: 'pairs',
+  publishers: count,
+  subscribers: count,
+  qos,
+  ...more,
+})
+const fan = (publishers: number, subscribers: number, qos: Traffic['qos']): Traffic => ({ shape: 'fan', publishers, subscribers, qos })
+
+/** The compiler of Node.js works through the first tens of thousands of turns of the loop; that is no cost of a message. */
+async function warmUp(contender: Contender): Promise<void> {
+  for (const qos of [0, 1] as const) await runTraffic(contender, pairs(1, qos, { rate: 1000 }), 0, 8)
+}
+
+const loneFigures = ({ processorUs, sent, missing }: TrafficCost): Figures => ({ 'processor us a message': processorUs / sent, missing })
+
+const scatteredFigures = (cost: TrafficCost): Figures => ({
+  'p50 ms': percentile(cost.timesMs, 0.5),
+  'p99 ms': percentile(cost.timesMs, 0.99),
+  ...loneFigures(cost),
+})
+
+const batchFigures = ({ processorUs, sent, received, missing }: TrafficCost): Figures => ({
+  'in and out a processor second': ((sent + received) / processorUs) * 1e6,
+  missing,
+})
+
+/** RobustMQ and Mosquitto are in every such row. */
+function trafficRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures, others: readonly BrokerName[] = []): Row {
+  const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
+    const readings: Readings = new Map()
+    for (const broker of ['RobustMQ', 'other build', 'Mosquitto', ...others] as const) {
+      const contender = await contenders.shared(broker, broker === 'Mosquitto' || broker === 'NATS' ? async () => {} : warmUp)
+      if (contender !== undefined) readings.set(broker, figuresOf(await runTraffic(contender, traffic, seconds)))
+    }
+    if (figuresOf === scatteredFigures && traffic.qos > 0) readings.set('fsync + 1 ms', { 'p50 ms': fsyncMs(contenders) + 1 })
+    return readings
+  }
+  return { name, measure }
+}
+
+/** The median time for which a small append waits until it is durable, on the disk of the brokers. */
+function fsyncMs(contenders: Contenders): number {
+  const file = openSync(join(contenders.newDirectory(), 'appends'), 'w')
+  const timesMs = Array.from({ length: 200 }, () => {
+    const beganMs = performance.now()
+    writeSync(file, Buffer.alloc(256))
+    fdatasyncSync(file)
+    return performance.now() - beganMs
+  })
+  closeSync(file)
+  return median(timesMs)
+}
+
+const threeNodes: Row = {
+  name: 'three nodes, QoS 1',
+  measure: async (contenders, seconds) => {
+    const readings: Readings = new Map()
+    for (const subject of ['three nodes', 'one node']) {
+      const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster()
+      readings.set(subject, batchFigures(await runTraffic(contender, pairs(50, 1), seconds, subject === 'one node' ? 4 : 10)))
+      await contender.stop()
+    }
+    return readings
+  },
+}
+
+const startNode = async (contenders: Contenders, config: string): Promise<Contender> =>
+  must(await contenders.start('RobustMQ', { config }), 'RobustMQ is there')
+
+const TABLE_LENGTH = 100_000
+const SUBSCRIPTIONS_EACH = 500
+/** Filters that begin as the topics of the load do, and match none. */
+const filterAt = (index: number): string => (index % 2 === 0 ? `bench/+/other${index}/#` : `bench/other${index}/+/+`)
+const tables = (tableOf: (filter: string) => string): string =>
+  Array.from({ length: TABLE_LENGTH }, (_, index) => tableOf(filterAt(index))).join('')
+
+const subscribeMany = ({ port }: Contender): Promise<readonly Peer[]> =>
+  gather(TABLE_LENGTH / SUBSCRIPTIONS_EACH, async (client) => {
+    const peer = await Peer.connect({ port }, `many-${client}`, 4, idleTally())
+    const filters = Array.from({ length: SUBSCRIPTIONS_EACH }, (_, at) => filterAt(client * SUBSCRIPTIONS_EACH + at))
+    await peer.subscribe(filters, 0)
+    return peer
+  })
+
+/** A node with a long table beside one with a short one. Each message has a new topic, so nothing that a node remembers about topics helps it. */
+function tableRow(name: string, tableOf: ((filter: string) => string) | undefined): Row {
+  const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
+    const readings: Readings = new Map()
+    for (const isLong of [true, false]) {
+      const config = tableOf === undefined ? '' : isLong ? tables(tableOf) : tableOf(filterAt(0)) + tableOf(filterAt(1))
+      const node = await startNode(contenders, config)
+      const holders = isLong && tableOf === undefined ? await subscribeMany(node) : []
+      readings.set(isLong ? '100,000' : 'few', loneFigures(await runTraffic(node, pairs(10, 0, { isTopicNew: true }), seconds, 2)))
+      await node.stop()
+      for (const holder of holders) holder.close()
+    }
+    return readings
+  }
+  return { name, measure }
+}
+
+const QOS = [0, 1] as const
+
+/** Before the batches, after which a node has gigabytes to verify in the background. */
+export const SCATTERED_ROWS: readonly Row[] = [
+  trafficRow('lone message, QoS 0', pairs(1, 0, { rate: 500 }), loneFigures, ['bare Node.js']),
+  trafficRow('lone message, QoS 1 in memory', pairs(1, 1, { rate: 500, root: MEMORY_ROOT }), loneFigures, ['bare Node.js']),
+  trafficRow('lone message, QoS 1 durable', pairs(1, 1, { rate: 500 }), loneFigures),
+  ...QOS.flatMap((qos) => [
+    trafficRow(`scattered, 20 pairs at 500 a second, QoS ${qos}`, pairs(20, qos, { rate: 500 }), scatteredFigures),
+    trafficRow(`scattered, 200 pairs at 50 a second, QoS ${qos}`, pairs(200, qos, { rate: 50 }), scatteredFigures),
+    trafficRow(`scattered, 5,000 pairs at 1 a second, QoS ${qos}`, pairs(5000, qos, { rate: 1 }), scatteredFigures),
+  ]),
+]
+
+export const BATCH_ROWS: readonly Row[] = [
+  ...QOS.flatMap((qos) => [
+    trafficRow(`batch, fan-in 10 to 1, QoS ${qos}`, fan(10, 1, qos), batchFigures, ['NATS', 'Aedes']),
+    trafficRow(`batch, fan-out 1 to 50, QoS ${qos}`, fan(1, 50, qos), batchFigures, ['NATS', 'Aedes']),
+    trafficRow(`batch, 50 pairs, QoS ${qos}`, pairs(50, qos), batchFigures, ['NATS', 'Aedes']),
+  ]),
+  ...QOS.map((qos) => trafficRow(`1 KiB, MQTT 5, 50 pairs, QoS ${qos}`, pairs(50, qos, { payloadBytes: 1024, version: 5 }), batchFigures)),
+  trafficRow('QoS 2, 50 pairs', pairs(50, 2), batchFigures),
+]
+
+/** Each starts nodes of its own. */
+export const NODE_ROWS: readonly Row[] = [
+  threeNodes,
+  tableRow('long table, wildcard subscriptions', undefined),
+  tableRow('long table, topic settings', (filter) => `[[topic]]\nfilter = "${filter}"\nstorage = "memory"\n`),
+  tableRow('long table, access rules', (filter) => `[[security.acl]]\npermission = "deny"\naction = "publish"\ntopics = ["${filter}"]\n`),
+]

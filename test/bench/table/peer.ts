@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+// One client of a load, MQTT 3.1.1 or 5, at any QoS. It has to cost less than the broker that it measures: all clients read into one buffer, packets are walked in place,
+// and a burst of messages is one template, repeated and patched.
+import { once } from 'node:events'
+import { connect, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import { generate, type Packet } from 'mqtt-packet'
+
+export interface Endpoint {
+  readonly port: number
+  /** The issuer of the broker's certificate; without it the connection is plain. */
+  readonly ca?: Buffer
+}
+
+/** What the clients of a load have done together. */
+export interface Tally {
+  sent: number
+  received: number
+  /** From publisher to subscriber, of each message; undefined when times are not taken. */
+  readonly timesMs: number[] | undefined
+  /** Called after each read. */
+  onProgress(): void
+}
+
+export interface MessageForm {
+  readonly topic: string
+  readonly qos: 0 | 1 | 2
+  readonly payloadBytes: number
+  /** The topic goes on with a level that is another for each message. */
+  readonly isTopicNew: boolean
+}
+
+const TYPE = { connack: 2, publish: 3, puback: 4, pubrec: 5, pubrel: 6, suback: 9, pubcomp: 7 } as const
+/** First bytes of acknowledgements. */
+const HEAD = { puback: 0x40, pubrec: 0x50, pubrel: 0x62, pubcomp: 0x70 } as const
+const PACKET_IDS = 65_535
+const TOPIC_DIGITS = 7
+const INPUT = Buffer.allocUnsafe(256 * 1024)
+/** No packet is shorter than the acknowledgement that answers it; one more may have begun in the read before. */
+const ANSWERS = Buffer.allocUnsafe(INPUT.length + 4)
+const EMPTY: Buffer = Buffer.alloc(0)
+
+export class Peer {
+  readonly #socket: Socket
+  readonly #version: 4 | 5
+  readonly #tally: Tally
+  /** The beginning of a packet whose end has not come. */
+  #rest = EMPTY
+  #answerBytes = 0
+  #onReply: (isGood: boolean) => void = () => {}
+  #form: MessageForm | undefined
+  #template = EMPTY
+  sent = 0
+  /** Messages of QoS 1 and 2 that the broker is done with. */
+  acknowledged = 0
+
+  private constructor({ port, ca }: Endpoint, version: 4 | 5, tally: Tally) {
+    this.#version = version
+    this.#tally = tally
+    const onread = { buffer: INPUT, callback: (length: number): boolean => this.#read(INPUT.subarray(0, length)) }
+    const options = { port, host: '127.0.0.1', noDelay: true, onread }
+    this.#socket = ca === undefined ? connect(options) : connectTls({ ...options, ca })
+    this.#socket.on('error', () => undefined)
+    this.#socket.on('close', () => this.#onReply(false))
+  }
+
+  static async connect(endpoint: Endpoint, clientId: string, version: 4 | 5, tally: Tally): Promise<Peer> {
+    const peer = new Peer(endpoint, version, tally)
+    await once(peer.#socket, endpoint.ca === undefined ? 'connect' : 'secureConnect')
+    await peer.#ask({ cmd: 'connect', protocolVersion: version, clientId, clean: true, keepalive: 600 })
+    return peer
+  }
+
+  subscribe(filters: readonly string[], qos: 0 | 1 | 2): Promise<void> {
+    return this.#ask({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos })) })
+  }
+
+  /** Says what `publish` sends. */
+  prepare(form: MessageForm): void {
+    const topic = form.isTopicNew ? `${form.topic}/${'0'.repeat(TOPIC_DIGITS)}` : form.topic
+    const payload = Buffer.alloc(form.payloadBytes, 'x')
+    this.#form = form
+    this.#template = this.#encode({ cmd: 'publish', topic, payload, qos: form.qos, messageId: 1, dup: false, retain: false })
+  }
+
+  /** Sends so many messages in one write. Each payload begins with the time. */
+  publish(count: number): void {
+    const { qos, payloadBytes, isTopicNew } = this.#form as MessageForm
+    const size = this.#template.length
+    const payloadAt = size - payloadBytes
+    const topicEnd = payloadAt - (this.#version === 5 ? 1 : 0) - (qos > 0 ? 2 : 0)
+    this.#template.writeDoubleLE(performance.now(), payloadAt)
+    const bytes = Buffer.allocUnsafe(size * count).fill(this.#template)
+    for (let index = 0; (qos > 0 || isTopicNew) && index < count; index++) {
+      const number = this.sent + index
+      if (qos > 0) bytes.writeUInt16BE((number % PACKET_IDS) + 1, index * size + topicEnd)
+      if (isTopicNew) bytes.write(String(number).padStart(TOPIC_DIGITS, '0'), index * size + topicEnd - TOPIC_DIGITS, TOPIC_DIGITS)
+    }
+    this.sent += count
+    this.#tally.sent += count
+    this.#socket.write(bytes)
+  }
+
+  /** With a reset where there can be one: tens of thousands of ports that wait after a close would slow the next load down. */
+  close(): void {
+    if ('encrypted' in this.#socket || this.#socket.destroyed) this.#socket.destroy()
+    else this.#socket.resetAndDestroy()
+  }
+
+  #encode(packet: Packet): Buffer {
+    return generate(packet, { protocolVersion: this.#version })
+  }
+
+  #ask(packet: Packet): Promise<void> {
+    this.#socket.write(this.#encode(packet))
+    return new Promise((resolve, reject) => {
+      this.#onReply = (isGood) => (isGood ? resolve() : reject(new Error(`the broker has refused a ${packet.cmd}`)))
+    })
+  }
+
+  #read(chunk: Buffer): boolean {
+    const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
+    let at = 0
+    for (;;) {
+      let length = 0
+      let body = at + 1
+      let byte = 0x80
+      for (let shift = 0; body < bytes.length && byte >= 0x80; shift += 7) {
+        byte = bytes[body++] as number
+        length |= (byte & 0x7f) << shift
+      }
+      if (byte >= 0x80 || body + length > bytes.length) break
+      this.#take(bytes, bytes[at] as number, body, body + length)
+      at = body + length
+    }
+    this.#rest = at === bytes.length ? EMPTY : Buffer.from(bytes.subarray(at))
+    if (this.#answerBytes > 0) this.#socket.write(Buffer.from(ANSWERS.subarray(0, this.#answerBytes)))
+    this.#answerBytes = 0
+    this.#tally.onProgress()
+    return true
+  }
+
+  #take(bytes: Buffer, head: number, body: number, end: number): void {
+    const type = head >> 4
+    if (type === TYPE.publish) this.#receive(bytes, (head >> 1) & 3, body)
+    else if (type === TYPE.puback || type === TYPE.pubcomp) this.acknowledged++
+    else if (type === TYPE.pubrec) this.#answer(HEAD.pubrel, bytes, body)
+    else if (type === TYPE.pubrel) this.#answer(HEAD.pubcomp, bytes, body)
+    else if (type === TYPE.connack) this.#onReply(bytes[body + 1] === 0)
+    else if (type === TYPE.suback) this.#onReply((bytes[end - 1] as number) < 0x80)
+  }
+
+  #receive(bytes: Buffer, qos: number, body: number): void {
+    this.#tally.received++
+    const topicEnd = body + 2 + (((bytes[body] as number) << 8) | (bytes[body + 1] as number))
+    if (qos > 0) this.#answer(qos === 1 ? HEAD.puback : HEAD.pubrec, bytes, topicEnd)
+    if (this.#tally.timesMs === undefined) return
+    const propertiesAt = topicEnd + (qos > 0 ? 2 : 0)
+    const payloadAt = this.#version === 5 ? propertiesAt + 1 + (bytes[propertiesAt] as number) : propertiesAt
+    this.#tally.timesMs.push(performance.now() - bytes.readDoubleLE(payloadAt))
+  }
+
+  #answer(head: number, bytes: Buffer, packetIdAt: number): void {
+    const at = this.#answerBytes
+    ANSWERS[at] = head
+    ANSWERS[at + 1] = 2
+    ANSWERS[at + 2] = bytes[packetIdAt] as number
+    ANSWERS[at + 3] = bytes[packetIdAt + 1] as number
+    this.#answerBytes += 4
+  }
+}
+
+/** Clients that connect at the same time: fewer than any broker's queue of connections that wait to be accepted. */
+const CONNECTING = 100
+
+/** Makes `count` of something that connects, a group at a time. */
+export async function gather<T>(count: number, make: (index: number) => Promise<T>): Promise<T[]> {
+  const made: T[] = []
+  while (made.length < count) {
+    const first = made.length
+    made.push(...(await Promise.all(Array.from({ length: Math.min(CONNECTING, count - first) }, (_, at) => make(first + at)))))
+  }
+  return made
+}
+
+/** For clients that neither publish nor receive. */
+export const idleTally = (): Tally => ({ sent: 0, received: 0, timesMs: undefined, onProgress: () => {} })

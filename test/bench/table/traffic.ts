@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+// Publishers and subscribers on a broker for some seconds, and what that cost the broker. Connecting and warming up are not counted.
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { processorUs } from '../../cluster/process-figures.ts'
+import type { Contender } from './contenders.ts'
+import { gather, Peer, type Tally } from './peer.ts'
+
+export interface Traffic {
+  /** 'pairs': each publisher has one subscriber. 'fan': each subscriber gets what all publishers send. */
+  readonly shape: 'pairs' | 'fan'
+  readonly publishers: number
+  readonly subscribers: number
+  readonly qos: 0 | 1 | 2
+  /** Messages a second of each publisher; without it, as many as the broker takes. */
+  readonly rate?: number
+  readonly payloadBytes?: number
+  readonly version?: 4 | 5
+  /** The first level of the topics. */
+  readonly root?: string
+  /** No two messages have the same topic. */
+  readonly isTopicNew?: boolean
+}
+
+export interface TrafficCost {
+  readonly processorUs: number
+  readonly sent: number
+  readonly received: number
+  /** Never came, warm-up included. */
+  readonly missing: number
+  /** From publisher to subscriber, rising; of traffic with a rate only. */
+  readonly timesMs: readonly number[]
+}
+
+/** Messages of a publisher that the broker has not acknowledged, by QoS. Mosquitto closes a connection with more than 20 of QoS 2. */
+const WINDOWS = { 1: 100, 2: 20 } as const
+/** Messages of one write. */
+const BURST = 256
+/** Messages of a publisher that are on their way to subscribers. More would measure what brokers drop. */
+const UNDER_WAY_MAX = 1024
+/** Messages are missing when none has come for so long. */
+const SILENCE_MS = 2000
+
+export async function runTraffic(contender: Contender, traffic: Traffic, seconds: number, warmUpSeconds = 1): Promise<TrafficCost> {
+  const load = new Load(traffic)
+  const spentUs = (): number => contender.pids.reduce((sum, pid) => sum + processorUs({ pid }), 0)
+  try {
+    await load.connect(contender)
+    await load.run(warmUpSeconds)
+    const before = { us: spentUs(), sent: load.sent, received: load.received }
+    load.timesMs?.splice(0)
+    await load.run(seconds)
+    return {
+      processorUs: spentUs() - before.us,
+      sent: load.sent - before.sent,
+      received: load.received - before.received,
+      missing: load.owed,
+      timesMs: load.timesMs?.sort((a, b) => a - b) ?? [],
+    }
+  } finally {
+    load.close()
+  }
+}
+
+class Load implements Tally {
+  sent = 0
+  received = 0
+  readonly timesMs: number[] | undefined
+  readonly #traffic: Traffic
+  /** Subscribers that get each message. */
+  readonly #copies: number
+  #publishers: readonly Peer[] = []
+  #subscribers: readonly Peer[] = []
+  #isFlooding = false
+  #isFloodDue = false
+
+  constructor(traffic: Traffic) {
+    this.#traffic = traffic
+    this.#copies = traffic.shape === 'fan' ? traffic.subscribers : 1
+    this.timesMs = traffic.rate === undefined ? undefined : []
+  }
+
+  get owed(): number {
+    return this.sent * this.#copies - this.received
+  }
+
+  async connect({ port, subscriberPort = port }: Contender): Promise<void> {
+    const { shape, publishers, subscribers, qos, payloadBytes = 64, version = 4, root = 'bench', isTopicNew = false } = this.#traffic
+    const run = randomUUID().slice(0, 4)
+    const topicOf = (index: number | '+'): string => `${root}/${run}/${index}`
+    this.#subscribers = await gather(subscribers, async (index) => {
+      const peer = await Peer.connect({ port: subscriberPort }, `s${run}-${index}`, version, this)
+      await peer.subscribe([topicOf(shape === 'fan' ? '+' : index) + (isTopicNew ? '/+' : '')], qos)
+      return peer
+    })
+    this.#publishers = await gather(publishers, (index) => Peer.connect({ port }, `p${run}-${index}`, version, this))
+    for (const [index, peer] of this.#publishers.entries()) peer.prepare({ topic: topicOf(index), qos, payloadBytes, isTopicNew })
+  }
+
+  /** Resolves when what was sent in that time has come, or comes no more. */
+  async run(seconds: number): Promise<void> {
+    const { rate } = this.#traffic
+    if (rate === undefined) {
+      this.#isFlooding = true
+      this.#flood()
+      await sleep(seconds * 1000)
+      this.#isFlooding = false
+    } else await this.#pace(rate * this.#publishers.length, seconds)
+    for (let silentMs = 0; this.owed > 0 && silentMs < SILENCE_MS; ) {
+      const { received } = this
+      await sleep(10)
+      silentMs = this.received === received ? silentMs + 10 : 0
+    }
+  }
+
+  onProgress(): void {
+    if (!this.#isFlooding || this.#isFloodDue) return
+    this.#isFloodDue = true
+    setImmediate(this.#flood)
+  }
+
+  close(): void {
+    for (const peer of [...this.#publishers, ...this.#subscribers]) peer.close()
+  }
+
+  /** The publishers take turns, one message each. */
+  async #pace(perSecond: number, seconds: number): Promise<void> {
+    const beganMs = performance.now()
+    for (let count = 0; count < perSecond * seconds; ) {
+      await sleep(1)
+      const due = Math.min(seconds, (performance.now() - beganMs) / 1000) * perSecond
+      for (; count < due; count++) this.#publishers[count % this.#publishers.length]?.publish(1)
+    }
+  }
+
+  readonly #flood = (): void => {
+    this.#isFloodDue = false
+    if (!this.#isFlooding) return
+    const { qos } = this.#traffic
+    const arrivedOfEach = Math.floor(this.received / this.#copies / this.#publishers.length)
+    for (const peer of this.#publishers) {
+      const room = qos === 0 ? BURST : WINDOWS[qos] - (peer.sent - peer.acknowledged)
+      if (room > 0 && peer.sent + room - arrivedOfEach <= UNDER_WAY_MAX) peer.publish(room)
+    }
+  }
+}
