@@ -169,7 +169,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'mqtt/codec/', mayImport: [] },
     { part: 'kafka/', mayImport: ['*'] },
     { part: 'kafka/connection/', mayImport: ['kafka/security/', 'kafka/cluster/', ...KAFKA_GROUND] },
-    { part: 'kafka/group/', mayImport: ['kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
+    { part: 'kafka/group/', mayImport: ['kafka/fetch/', 'kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/produce/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
     { part: 'kafka/fetch/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
     { part: 'kafka/topic/', mayImport: ['kafka/cluster/', ...KAFKA_GROUND] },

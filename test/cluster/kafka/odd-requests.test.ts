@@ -82,6 +82,8 @@ test(`odd and damaged requests of every kind, seed ${SEED}`, async (context) => 
   await untilMetric(server, 'robustmq_kafka_connections{listener="kafka"}', (count) => count === 1)
   await untilMetric(server, 'robustmq_kafka_request_memory_bytes', (bytes) => bytes === 0)
   assert.deepEqual(await metrics(server, 'robustmq_kafka_response_memory_bytes'), [0])
-  assert.ok(residentKiB(server).peak - before < GROWTH_KIB_MAX, `it has grown by ${residentKiB(server).peak - before} KiB`)
+  const grownKiB = residentKiB(server).peak - before
+  context.diagnostic(`${served.length} kinds of request; resident memory has grown by ${grownKiB} KiB`)
+  assert.ok(grownKiB < GROWTH_KIB_MAX)
   assert.equal(await server.stop(), 0, server.stderr.slice(-3000))
 })
