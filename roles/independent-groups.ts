@@ -4,7 +4,7 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { StorageType } from '#contract/client/engine-client'
 import type { EntryReader, LogGroups, OpenedGroup, SegmentPressure, SharedGroup } from '#engine'
-import { BoundedDisk, type EntryCopies, FileLogStore, type LogPressure, type LogStore, type RaftHost, type StateMachine } from '#raft'
+import { BoundedDisk, type EntryCopies, FileLogStore, type LogPressure, type LogStore, type RaftHost, Slots, type StateMachine } from '#raft'
 
 /** Where the groups of each storage type have their log. */
 const STORE_OF = Object.freeze({ memory: 'ephemeral', rocksdb: 'durable', segment: 'retained' } as const)
@@ -18,6 +18,9 @@ const LOGS_DIRECTORY = 'logs'
 
 /** Files that nothing is done with and that are open nevertheless, over all of these logs. */
 const IDLE_FILES_MAX = 128
+
+/** Of these logs, so many write at a time and so many read: a start, a stop or an election concerns thousands at once, and each has a file open meanwhile. */
+const BUSY_LOGS_MAX = 64
 
 /** Small files, so that a topic gets its space back soon. */
 const SEGMENT_BYTES_MAX = 64 * 1024 * 1024
@@ -47,6 +50,9 @@ export const segmentPressure = ({ holders, ...held }: LogPressure, firstGroup: n
 export class IndependentGroups implements LogGroups {
   readonly #host: RaftHost
   readonly #disk: BoundedDisk
+  readonly #slots = { changes: new Slots(BUSY_LOGS_MAX), reads: new Slots(BUSY_LOGS_MAX) }
+  /** Apart from the writes, which may wait for the room that a removal makes. */
+  readonly #removals = new Slots(BUSY_LOGS_MAX)
   readonly #clock: Clock
   readonly #options: IndependentGroupsOptions
 
@@ -68,7 +74,8 @@ export class IndependentGroups implements LogGroups {
     }
     const segmentBytes = Math.min(this.#options.segmentBytes, SEGMENT_BYTES_MAX)
     const { copies } = this.#options
-    const store = new FileLogStore(this.#disk, this.#clock, { directory: directoryOf(log), segmentBytes, ...(copies && { copies }) })
+    const options = { directory: directoryOf(log), segmentBytes, slots: this.#slots, ...(copies && { copies }) }
+    const store = new FileLogStore(this.#disk, this.#clock, options)
     const { group, serving } = this.#host.addGroup({ id, machine, store, ...members })
     return {
       proposer: group,
@@ -86,6 +93,10 @@ export class IndependentGroups implements LogGroups {
   async remove(log: number): Promise<void> {
     await this.#host.removeGroup(this.#options.firstGroup + log)
     const directory = directoryOf(log)
+    await this.#removals.run(() => this.#removeFiles(directory))
+  }
+
+  async #removeFiles(directory: string): Promise<void> {
     if (!(await this.#disk.exists(directory))) return
     for (const name of await this.#disk.list(directory)) await this.#disk.remove(`${directory}/${name}`)
     await this.#disk.syncDirectory(directory)

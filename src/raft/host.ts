@@ -204,7 +204,7 @@ export class RaftHost implements Component {
 
   #driver(lane: Lane, id: GroupId, machine: StateMachine, hub: PeerHub | undefined): GroupDriver {
     assert(
-      this.#groups().every((group) => group.id !== id),
+      this.#lanes.every(({ groups }) => !groups.has(id)),
       `group ${id} is created once`,
     )
     const random = this.#ports.random.stream(`raft ${id}`)
@@ -458,7 +458,9 @@ export class RaftHost implements Component {
   }
 
   #groups(): readonly GroupDriver[] {
-    return this.#lanes.flatMap(({ groups }) => [...groups.values()])
+    const all: GroupDriver[] = []
+    for (const { groups } of this.#lanes) for (const group of groups.values()) all.push(group)
+    return all
   }
 
   /** After this nothing is written, applied or acknowledged, even if the process takes a moment to end (R48). */

@@ -25,7 +25,8 @@ export interface TailEntry {
 export class TailBudget {
   readonly #bytesMax: number
   readonly #onEvict: (sizeBytes: number) => void
-  readonly #tails: Tail[] = []
+  /** Those that have batches, and some that had: of thousands of logs most are at rest. */
+  readonly #tails = new Set<Tail>()
   #bytes = 0
   #order = 0
 
@@ -38,13 +39,13 @@ export class TailBudget {
     return this.#bytes
   }
 
+  /** The tail has got its first batch. */
   join(tail: Tail): void {
-    this.#tails.push(tail)
+    this.#tails.add(tail)
   }
 
   leave(tail: Tail): void {
-    const at = this.#tails.indexOf(tail)
-    if (at >= 0) this.#tails.splice(at, 1)
+    this.#tails.delete(tail)
   }
 
   /** Accounts for an entry; returns its place in the order of age. */
@@ -64,6 +65,7 @@ export class TailBudget {
       let oldest: Tail | undefined
       let order = Number.POSITIVE_INFINITY
       for (const tail of this.#tails) {
+        if (tail.count === 0) this.#tails.delete(tail)
         const candidate = tail.oldestEvictable()
         if (candidate === undefined || candidate.order >= order) continue
         oldest = tail
@@ -93,7 +95,6 @@ export class Tail {
     this.#first = position
     this.#end = position
     this.#storedEnd = volatile ? Number.POSITIVE_INFINITY : position
-    budget.join(this)
   }
 
   /** Everything that is kept of [first, end) is here. */
@@ -132,6 +133,7 @@ export class Tail {
     assert(base === this.#end, 'batches enter the tail without a gap')
     const sizeBytes = batch.bytes.length + BATCH_OVERHEAD_BYTES + TOPIC_OVERHEAD_BYTES * batch.topics.length
     const order = this.#budget.add(sizeBytes)
+    if (this.count === 0) this.#budget.join(this)
     this.#entries.push({ batch, base, end, sizeBytes, order })
     this.#sizeBytes += sizeBytes
     this.#end = end

@@ -21,6 +21,7 @@ import type {
   RecoveredGroup,
   StoredGroup,
 } from '../../log-store.ts'
+import type { Slots } from '../slots.ts'
 import { type EncodedFrame, encodeFrame, sealFrame } from './append.ts'
 import { CleanEndFile } from './clean-end.ts'
 import { encodeSegmentHeader, FRAME, type LogPosition, segmentName } from './frame.ts'
@@ -43,6 +44,8 @@ export interface FileLogOptions {
   readonly idleMs?: number
   /** Where the data of a damaged entry comes from. Without it such an entry stays damaged, and keeps the log from being opened where it has to be read at the start. */
   readonly copies?: EntryCopies
+  /** Shared by many stores, so that only some of them have files in use at a time. A read may wait for a change, to mend an entry, so each kind has its own. */
+  readonly slots?: { readonly changes: Slots; readonly reads: Slots }
 }
 
 const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
@@ -57,6 +60,7 @@ export class FileLogStore implements LogStore {
   readonly #segmentBytes: number
   readonly #idleMs: number
   readonly #copies: EntryCopies | undefined
+  readonly #slots: FileLogOptions['slots']
   readonly #cleanEnd: CleanEndFile
   readonly #indexes: IndexFiles
   readonly #pages = new IndexPages()
@@ -86,6 +90,7 @@ export class FileLogStore implements LogStore {
     this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES_DEFAULT
     this.#idleMs = options.idleMs ?? IDLE_MS_DEFAULT
     this.#copies = options.copies
+    this.#slots = options.slots
     this.#cleanEnd = new CleanEndFile(disk, options.directory)
     this.#indexes = new IndexFiles(disk, options.directory)
   }
@@ -142,7 +147,11 @@ export class FileLogStore implements LogStore {
     return log?.isWritten ? { hardState: log.hardState, start: log.start, lastIndex: log.entries.last } : undefined
   }
 
-  async read(group: GroupId, from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]> {
+  read(group: GroupId, from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]> {
+    return this.#slots?.reads.run(() => this.#read(group, from, to, bytesMax)) ?? this.#read(group, from, to, bytesMax)
+  }
+
+  async #read(group: GroupId, from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]> {
     this.#checkUsable()
     assert(from < to, 'a read names at least one entry')
     const source = { segments: this.#segments, pages: this.#pages, mend: (piece: Piece) => this.#mend(group, piece) }
@@ -173,7 +182,11 @@ export class FileLogStore implements LogStore {
     return data
   }
 
-  async readPieces(group: GroupId, pieces: readonly EntryPiece[]): Promise<readonly Buffer[]> {
+  readPieces(group: GroupId, pieces: readonly EntryPiece[]): Promise<readonly Buffer[]> {
+    return this.#slots?.reads.run(() => this.#readPieces(group, pieces)) ?? this.#readPieces(group, pieces)
+  }
+
+  async #readPieces(group: GroupId, pieces: readonly EntryPiece[]): Promise<readonly Buffer[]> {
     this.#checkUsable()
     const first = must(pieces[0], 'a read names at least one piece').index
     const log = this.#held(group, first, (pieces.at(-1) as EntryPiece).index + 1)
@@ -283,7 +296,8 @@ export class FileLogStore implements LogStore {
         new Promise((release) => {
           resolve({ copy: copySegments(this.#segments), release })
         })
-      this.#alone(held).catch(reject)
+      // All stores are held at once, and no file is in use for it.
+      this.#alone(held, false).catch(reject)
     })
   }
 
@@ -407,7 +421,7 @@ export class FileLogStore implements LogStore {
   readonly #onMarkFailed = (error: unknown): void => assert(this.#failure === error, 'a mark that fails poisons the store')
 
   /** Runs one piece of work that changes the files, after those before it. If it fails, everything after it does (R48). */
-  async #alone<T>(work: () => Promise<T>): Promise<T> {
+  async #alone<T>(work: () => Promise<T>, takesSlot = true): Promise<T> {
     while (this.#busy !== undefined) await this.#busy
     this.#checkUsable()
     let release = (): void => {}
@@ -415,7 +429,7 @@ export class FileLogStore implements LogStore {
       release = resolve
     })
     try {
-      return await work()
+      return await (takesSlot && this.#slots !== undefined ? this.#slots.changes.run(work) : work())
     } catch (error) {
       this.#failure = error
       throw error
