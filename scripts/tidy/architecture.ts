@@ -77,7 +77,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
         'state-machine.ts',
       ],
     },
-    { part: 'late-groups', mayImport: ['lane', 'group', '', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },
+    { part: 'late-groups', mayImport: ['lane', 'group', '', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },
     { part: 'home/', mayImport: ['lane', 'group', '', 'core/message.ts', 'log-store.ts'] },
     { part: 'lane', mayImport: ['group', '', 'core/message.ts', 'log-store.ts'] },
     { part: 'group', mayImport: ['peer/', '', 'wire/', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },

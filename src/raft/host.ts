@@ -202,7 +202,7 @@ export class RaftHost implements Component {
       .sort((a, b) => a.id - b.id)
   }
 
-  #driver(lane: Lane, id: GroupId, machine: StateMachine, hub: PeerHub | undefined): GroupDriver {
+  #driver(lane: Lane, id: GroupId, machine: StateMachine, hub: PeerHub | undefined, timing = this.#timing): GroupDriver {
     assert(
       this.#lanes.every(({ groups }) => !groups.has(id)),
       `group ${id} is created once`,
@@ -213,7 +213,7 @@ export class RaftHost implements Component {
       id,
       node: this.#nodeId,
       limits: this.#limits,
-      timing: this.#timing,
+      timing,
       random: (min, max) => random.range(min, max),
       link: hub?.link(id, machine),
       waitingBytesMax: this.#limits.waitingBytesMax,
@@ -381,8 +381,9 @@ export class RaftHost implements Component {
 
   /** Nothing of the node waits for the leader of a group that others share. */
   #lateDriver(lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean): GroupDriver {
-    if (isShared) this.#unawaited.add(id)
-    return this.#driver(lane, id, machine, isShared ? must(this.#hub, 'a group with other members has a transport') : undefined)
+    if (!isShared) return this.#driver(lane, id, machine, undefined)
+    this.#unawaited.add(id)
+    return this.#driver(lane, id, machine, must(this.#hub, 'a group with other members has a transport'), this.#late.timingOf(this.#timing))
   }
 
   async #finishInstallation(lane: Lane, recovered: RecoveredGroup, machine: StateMachine): Promise<RecoveredGroup> {

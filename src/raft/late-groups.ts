@@ -4,6 +4,7 @@ import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { GroupId, NodeId } from './core/message.ts'
+import type { RaftTiming } from './core/raft-core.ts'
 import type { GroupDriver } from './group.ts'
 import type { Lane } from './lane.ts'
 import type { LogStore, RecoveredGroup } from './log-store.ts'
@@ -56,6 +57,10 @@ export interface LateGroupsHost {
 /** An ending group has so many ticks; one that is alone needs none. */
 const FAREWELL_TICKS = 1
 
+/** With more shared groups than this, those at rest send fewer heartbeats; but so many come within an election timeout in any case (D-817). */
+const GROUPS_OF_HEARTBEAT = 128
+const HEARTBEATS_OF_TIMEOUT_MIN = 2.5
+
 export class LateGroups {
   /** Of the host: those of groups with a store of their own come and go here. */
   readonly #lanes: Lane[]
@@ -99,6 +104,13 @@ export class LateGroups {
   /** Those that other nodes have too. */
   get shared(): readonly GroupDriver[] {
     return this.#lanes.flatMap(({ groups }) => [...groups.values()].filter(({ id }) => this.#shared.has(id)))
+  }
+
+  /** For the groups that other nodes have too, of which there may be thousands. */
+  timingOf(usual: RaftTiming): RaftTiming {
+    const { heartbeatTicks, electionTicks } = usual
+    const ticksMax = Math.max(heartbeatTicks, Math.floor(electionTicks / HEARTBEATS_OF_TIMEOUT_MIN))
+    return { ...usual, restingHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#shared.size / GROUPS_OF_HEARTBEAT)) }
   }
 
   /** A group that is being added, or removed, has no leader for a moment: that keeps nobody from being served. */

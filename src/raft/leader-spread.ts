@@ -10,6 +10,8 @@ import type { GroupStatus, RaftGroup } from './raft-group.ts'
 
 /** One group at a time, so that what is published waits for one log at most. */
 const ROUND_MS = 10_000
+/** Of so many groups that are led here one moves in a round: thousands of partitions are spread in minutes, too. */
+const GROUPS_OF_MOVE = 32
 /** A leader stays for so long: after an election the others may still be busy catching up. */
 const STAY_MS = 60_000
 
@@ -66,13 +68,14 @@ export class LeaderSpread implements Component {
     const ledSinceMs = new Map(led.map((group) => [group, this.#ledSinceMs.get(group) ?? nowMs]))
     this.#ledSinceMs = ledSinceMs
     const isLeaving = !this.#places.mayLead(this.#node)
+    let movesLeft = Math.ceil(led.length / GROUPS_OF_MOVE)
     for (const [group, sinceMs] of ledSinceMs) {
       const to = this.#preferredLeader(group)
       if (to === undefined || to === this.#node || (nowMs - sinceMs < STAY_MS && !isLeaving)) continue
       ledSinceMs.set(group, nowMs)
       try {
         await group.transferLeadership(to)
-        if (!isLeaving) return
+        if (!isLeaving && --movesLeft === 0) return
       } catch (error) {
         // It is away, or behind: the next round after its stay tries again.
         if (!isPlatformError(error)) throw error

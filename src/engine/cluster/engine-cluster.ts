@@ -57,6 +57,9 @@ const CAUGHT_UP_MS_MAX = 3_000
 /** Nodes that have joined or left are noticed this often. */
 const LOOK_MS = 1_000
 
+/** Logs without a leader that are named one by one. */
+const LEADERLESS_SHOWN = 16
+
 /** Stands for the catalogue where logs are counted. */
 const CATALOGUE: LogId = 0
 
@@ -152,9 +155,11 @@ export class EngineCluster {
     )
   }
 
-  /** Stored logs that nobody leads: what is published there waits. */
-  leaderless(): readonly LogId[] {
-    return this.#replicas.leaderless()
+  /** About stored logs that nobody leads. */
+  warnings(): readonly string[] {
+    const logs = this.#replicas.leaderless()
+    const named = logs.slice(0, LEADERLESS_SHOWN).map((log) => `log ${log} has no leader: what is published there waits`)
+    return logs.length > named.length ? [...named, `${logs.length - named.length} more logs have no leader`] : named
   }
 
   start(): void {

@@ -16,6 +16,8 @@ import type { StripeMachine } from './stripe-machine.ts'
 
 /** Between two rounds. */
 const ROUND_MS = 60_000
+/** A log costs a few reads however small it is, so the rest between two rounds grows with more logs than this. */
+const LOGS_OF_ROUND = 256
 /** What is read may run ahead of the rate by so much time, and so many bytes. */
 const BURST_MS = 20
 const BURST_BYTES_MAX = 256 * 1024
@@ -192,7 +194,7 @@ export class Scrubber {
     try {
       while (this.#running) {
         if (this.#bytesPerSecond > 0) await this.#round()
-        await this.#sleep(ROUND_MS)
+        await this.#sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_OF_ROUND))
       }
     } catch (error) {
       if (this.#running || !isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error as Error)

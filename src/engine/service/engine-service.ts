@@ -215,7 +215,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
       ...this.#upkeep.warnings(),
       ...(this.#room?.warnings() ?? []),
       ...this.#independent.waiting.map((log) => `log ${log} could not be created yet`),
-      ...(this.#cluster?.leaderless() ?? []).map((log) => `log ${log} has no leader: what is published there waits`),
+      ...(this.#cluster?.warnings() ?? []),
     ]
   }
 

@@ -31,6 +31,8 @@ export class Leadership {
   readonly reads = new ReadQueue()
   readonly #transfer = new Transfer()
   #heartbeatElapsedTicks = 0
+  /** Where the log ended at the last heartbeat that time has brought. */
+  #lastIndexAtHeartbeat: LogIndex = 0
 
   constructor(options: LeadershipOptions) {
     this.#options = options
@@ -71,8 +73,9 @@ export class Leadership {
       election.resetTimer()
       if (!replication.checkQuorum()) return false
     }
-    if (++this.#heartbeatElapsedTicks >= timing.heartbeatTicks) {
+    if (++this.#heartbeatElapsedTicks >= this.#heartbeatTicks) {
       this.#heartbeatElapsedTicks = 0
+      this.#lastIndexAtHeartbeat = this.#options.log.lastIndex
       replication.heartbeat(this.reads.round)
     }
     this.leaveJoint()
@@ -164,6 +167,13 @@ export class Leadership {
 
   get hasOutput(): boolean {
     return this.#options.replication.isDirty || this.reads.needsRound
+  }
+
+  /** Heartbeats also repair what was lost on the way, so only a group that waits for nothing has fewer of them. */
+  get #heartbeatTicks(): number {
+    const { log, timing } = this.#options
+    const isResting = log.commit === log.lastIndex && log.lastIndex === this.#lastIndexAtHeartbeat && !this.reads.isAsking
+    return (isResting && !this.isTransferring ? timing.restingHeartbeatTicks?.() : undefined) ?? timing.heartbeatTicks
   }
 
   #committed(): void {

@@ -22,6 +22,8 @@ export interface RaftTiming {
   /** A follower waits for a leader for at least as long, and for less than twice as long (R16). A leader that no majority has answered for as long steps down. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
+  /** In place of `heartbeatTicks` while the group has nothing to do; well below `electionTicks`. Asked at every tick. */
+  readonly restingHeartbeatTicks?: () => number
 }
 
 export interface RaftCoreOptions {

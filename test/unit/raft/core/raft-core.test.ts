@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import type { ConfState, Entry } from '../../../../src/raft/core/message.ts'
-import { RaftCore } from '../../../../src/raft/core/raft-core.ts'
+import { RaftCore, type RaftTiming } from '../../../../src/raft/core/raft-core.ts'
 import { ONE_VOTER, Replica, TIMING, WIDE_LIMITS } from './replica.ts'
 
-const coreOf = (conf: ConfState, changes: { term?: number; lastTerm?: number } = {}): RaftCore =>
+const coreOf = (conf: ConfState, changes: { term?: number; lastTerm?: number; timing?: RaftTiming } = {}): RaftCore =>
   new RaftCore({
     node: 1,
     hardState: { term: changes.term ?? 0, vote: 0, commit: 0 },
@@ -17,7 +17,7 @@ const coreOf = (conf: ConfState, changes: { term?: number; lastTerm?: number } =
     confEntries: [],
     stable: { term: () => undefined },
     limits: WIDE_LIMITS,
-    timing: TIMING,
+    timing: changes.timing ?? TIMING,
     random: (min) => min,
   })
 
@@ -155,4 +155,22 @@ test('random interleavings of work, crashes and later terms lose nothing that wa
     }),
     { numRuns: 500, seed: 20_240_601 },
   )
+})
+
+test('a leader at rest sends fewer heartbeats, and all of them again while an entry is not committed', () => {
+  const conf = { ...ONE_VOTER, learners: [2] }
+  const core = coreOf(conf, { timing: { electionTicks: 100, heartbeatTicks: 1, restingHeartbeatTicks: () => 4 } })
+  const heartbeatsIn = (ticks: number): number => {
+    for (let tick = 0; tick < ticks; tick++) core.tick()
+    return core.takeOutput().messages.filter(({ kind }) => kind === 'heartbeatRequest').length
+  }
+  core.campaign()
+  while (core.hasReady()) {
+    core.ready()
+    core.advance()
+  }
+  assert.equal(core.role, 'leader')
+  assert.deepEqual([heartbeatsIn(1), heartbeatsIn(12)], [1, 3])
+  core.propose(Buffer.from('x'))
+  assert.equal(heartbeatsIn(12), 12)
 })
