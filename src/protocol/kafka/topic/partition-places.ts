@@ -38,7 +38,7 @@ export class PartitionPlaces {
     const log = this.#topics.logOf(topic, partition)
     const place = log === undefined ? undefined : this.#context.partitions.placeOf(log)
     const logLeader = place?.leader
-    const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#brokers.pick(`${topic.id}/${partition}`)
+    const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#inTurn(topic, partition)
     if (place === undefined || place.replicas.length === 0) {
       // It is empty, so every broker has all of it.
       const first = live.indexOf(leader)
@@ -51,5 +51,11 @@ export class PartitionPlaces {
     const areBrokers = logLeader === undefined || live.includes(logLeader)
     const offline = areBrokers ? replicas.filter((node) => !live.includes(node)) : []
     return { leader, replicas, inSync: replicas.filter((node) => !offline.includes(node)), offline }
+  }
+
+  /** The broker that is first produced to makes the log and leads it, so the partitions of a topic are dealt out evenly. */
+  #inTurn(topic: KnownTopic, partition: number): number {
+    const { live } = this.#brokers
+    return live[(live.indexOf(this.#brokers.pick(topic.id)) + partition) % live.length] as number
   }
 }
