@@ -4,7 +4,16 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { StorageType } from '#contract/client/engine-client'
 import type { EntryReader, LogGroups, OpenedGroup, SegmentPressure, SharedGroup } from '#engine'
-import { BoundedDisk, type EntryCopies, FileLogStore, type LogPressure, type LogStore, type RaftHost, Slots, type StateMachine } from '#raft'
+import {
+  BoundedDisk,
+  type EntryCopies,
+  FileLogStore,
+  type LogPressure,
+  type LogStore,
+  type RaftHost,
+  Slots,
+  type StateMachine,
+} from '#raft'
 
 /** Where the groups of each storage type have their log. */
 const STORE_OF = Object.freeze({ memory: 'ephemeral', rocksdb: 'durable', segment: 'retained' } as const)

@@ -110,7 +110,10 @@ export class LateGroups {
   timingOf(usual: RaftTiming): RaftTiming {
     const { heartbeatTicks, electionTicks } = usual
     const ticksMax = Math.max(heartbeatTicks, Math.floor(electionTicks / HEARTBEATS_OF_TIMEOUT_MIN))
-    return { ...usual, restingHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#shared.size / GROUPS_OF_HEARTBEAT)) }
+    return {
+      ...usual,
+      restingHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#shared.size / GROUPS_OF_HEARTBEAT)),
+    }
   }
 
   /** A group that is being added, or removed, has no leader for a moment: that keeps nobody from being served. */

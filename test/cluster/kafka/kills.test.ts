@@ -63,7 +63,8 @@ class SteadyClients {
   async goOn(): Promise<void> {
     const last = (this.lines('sent').at(-1)?.number ?? 0) + 2 * PARTITIONS.length
     for (const kind of ['acknowledged', 'consumed'])
-      for (const partition of PARTITIONS) await this.until((line) => line.kind === kind && line.partition === partition && line.number > last)
+      for (const partition of PARTITIONS)
+        await this.until((line) => line.kind === kind && line.partition === partition && line.number > last)
   }
 
   async finish(): Promise<void> {
@@ -73,12 +74,16 @@ class SteadyClients {
 
   /** In which one of the partitions saw nothing of this kind. */
   longestPauseMs(kind: Line['kind']): number {
-    const pauses = PARTITIONS.flatMap((partition) => this.lines(kind, partition).map(({ atMs }, at, all) => atMs - (all[at - 1]?.atMs ?? atMs)))
+    const pauses = PARTITIONS.flatMap((partition) =>
+      this.lines(kind, partition).map(({ atMs }, at, all) => atMs - (all[at - 1]?.atMs ?? atMs)),
+    )
     return pauses.reduce((longest, ms) => Math.max(longest, ms), 0)
   }
 }
 
-test('while each node is killed in turn nothing acknowledged is lost, nothing is stored twice, and the order is kept', { skip: withoutClients }, async (context) => {
+test('while each node is killed in turn nothing acknowledged is lost, nothing is stored twice, and the order is kept', {
+  skip: withoutClients,
+}, async (context) => {
   const { cluster, bootstrap } = await startKafkaCluster(context)
   const clients = new SteadyClients(context, bootstrap)
   const { leaders } = await clients.until(({ kind }) => kind === 'led')
@@ -94,7 +99,8 @@ test('while each node is killed in turn nothing acknowledged is lost, nothing is
   await clients.finish()
   assert.deepEqual(clients.lines('failed'), [])
   for (const partition of PARTITIONS) {
-    const placed = (kind: Line['kind']): readonly string[] => clients.lines(kind, partition).map(({ offset, number }) => `${offset}: ${number}`)
+    const placed = (kind: Line['kind']): readonly string[] =>
+      clients.lines(kind, partition).map(({ offset, number }) => `${offset}: ${number}`)
     const wanted = clients.lines('sent', partition).map(({ number }, offset) => `${offset}: ${number}`)
     assert.deepEqual(placed('stored'), wanted, `partition ${partition} has each message once, in the order of sending`)
     assert.deepEqual(placed('acknowledged'), wanted, `the producer was told the true offsets of partition ${partition}`)
