@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// CRC-32C (Castagnoli, RFC 3720 appendix B.4), eight bytes a step.
+// CRC-32C (Castagnoli, RFC 3720 appendix B.4), by tables, eight bytes a step. Long inputs are shortened first.
 import { must } from './assert.ts'
+import { FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, Folder, REST_AT } from './crc32c-fold.ts'
 
 const POLYNOMIAL = 0x82f63b78
 const TABLE = buildTables()
+const FOLDER = Folder.open()
 
 function buildTables(): Int32Array {
   const tables = new Int32Array(8 * 256)
@@ -23,6 +25,7 @@ function buildTables(): Int32Array {
 
 /** CRC-32C of `bytes[start, end)`, continuing from `seed` (0 to begin): crc32c(b, crc32c(a)) equals crc32c(a + b). Unsigned. */
 export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end = bytes.length): number {
+  if (end - start >= FOLDED_BYTES_MIN && end <= bytes.length && FOLDER !== undefined) return byFolding(FOLDER, bytes, seed, start, end)
   const table = TABLE as unknown as { readonly [index: number]: number } // indexes below are all < 2048
   const input = bytes as unknown as { readonly [index: number]: number } // and here all < end
   let crc = ~seed
@@ -41,4 +44,16 @@ export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end = bytes.lengt
   }
   for (; at < end; at++) crc = (crc >>> 8) ^ table[(crc ^ input[at]!) & 0xff]!
   return ~crc >>> 0
+}
+
+function byFolding(folder: Folder, bytes: Uint8Array, seed: number, start: number, end: number): number {
+  let crc = seed
+  let at = start
+  while (end - at >= FOLDED_BYTES_MIN) {
+    const length = Math.min(end - at, FOLDED_BYTES_MAX)
+    const restEnd = folder.shorten(new Uint8Array(bytes.buffer, bytes.byteOffset + at, length), ~crc)
+    crc = crc32c(folder.memory, ~0, REST_AT, restEnd)
+    at += length
+  }
+  return crc32c(bytes, crc, at, end)
 }
