@@ -8,6 +8,10 @@ import type { Memory } from '#base/port/memory'
 
 /** The file is half as long. */
 const STATUS_BYTES_MAX = 8192
+/** Traffic counts as bulk for a while after each so many bytes. */
+const BULK = { bytes: 16 * 1024 * 1024, lastsMs: 2_000 } as const
+/** What the heap and the buffers may grow by between two full collections during bulk traffic, and the bounds of that as a share of the heap. */
+const BULK_GROWTH = { bytes: 128 * 1024 * 1024, percentMin: 30, percentMax: 400 } as const
 
 export class NodeMemory implements Memory {
   readonly machineBytes: number
@@ -15,6 +19,8 @@ export class NodeMemory implements Memory {
   readonly #status = openStatus()
   readonly #collect = collector()
   #lastResidentBytes = 0
+  #bulkBytes = 0
+  #bulkEnd: NodeJS.Timeout | undefined
 
   /** `processes`: how many share the machine, each of which counts on its part. */
   constructor(processes = 1) {
@@ -38,6 +44,20 @@ export class NodeMemory implements Memory {
 
   collect(): void {
     this.#collect()
+  }
+
+  /**
+   * V8 counts buffers against the limit of the heap, and sets that limit by how fast objects are made. With few objects and many buffers it collects the
+   * whole heap after each 10 to 20 MB, before a cheap collection of the young generation would have freed them (D-837).
+   */
+  noteBulk(bytes: number): void {
+    this.#bulkBytes += bytes
+    if (this.#bulkBytes < BULK.bytes) return
+    this.#bulkBytes = 0
+    const percent = Math.round((100 * BULK_GROWTH.bytes) / this.heapBytes())
+    setFlagsFromString(`--heap-growing-percent=${Math.min(Math.max(percent, BULK_GROWTH.percentMin), BULK_GROWTH.percentMax)}`)
+    clearTimeout(this.#bulkEnd)
+    this.#bulkEnd = setTimeout(() => setFlagsFromString('--heap-growing-percent=0'), BULK.lastsMs).unref()
   }
 
   #askNode(): number {

@@ -10,6 +10,8 @@ export interface Memory {
   heapBytes(): number
   /** Collects all garbage now. The process does nothing else meanwhile: about a second for 2 GiB. */
   collect(): void
+  /** So many bytes have passed through buffers that will soon be garbage. While that goes on in bulk, the collector may trade memory for time. */
+  noteBulk?(bytes: number): void
   /** Bytes of memory that the machine, or the container, has for its processes. */
   readonly machineBytes: number
   /** Bytes beyond which the heap of the language cannot grow: the process ends there. */

@@ -25,7 +25,7 @@ export interface RecordParts {
 }
 
 export function composeRecords({ ports, shared, partitions, kv, standing, properties }: KafkaContext, topics: KafkaTopics): RecordParts {
-  const { clock, compression, metrics } = ports
+  const { clock, compression, memory, metrics } = ports
   const { store } = shared
   const produce = new ProduceService({ ports, store, topics, standing, alarms: new AlarmHold([shared.diskAlarm, shared.memoryAlarm]) })
   const producerIds = new ProducerIds(kv)
@@ -38,7 +38,7 @@ export function composeRecords({ ports, shared, partitions, kv, standing, proper
   topics.follow((removed) => {
     if (removed.length > 0) waiters.wakeAll()
   })
-  const fetches = new FetchService({ clock, metrics, topics, ends, reader, share, lookup, waiters })
+  const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters })
   const search = new TimeSearch({ compression, store, partitions, reader, share })
   const offsets = new OffsetService({ topics, lookup, ends, search })
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fetch: gathers the batches of the partitions that a consumer names, and waits for more while there are too few. There are no fetch sessions, so every request is whole.
 import type { Clock } from '#base/port/clock'
+import type { Memory } from '#base/port/memory'
 import type { Counter, Metrics } from '#base/port/metrics'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
@@ -19,6 +20,7 @@ type Result = Response['topics'][number]['partitions'][number]
 export interface FetchParts extends ReadParts {
   readonly clock: Clock
   readonly metrics: Metrics
+  readonly memory: Pick<Memory, 'noteBulk'>
   readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
   readonly lookup: PartitionLookup
   readonly waiters: GrowthWaiters
@@ -78,6 +80,7 @@ export class FetchService {
       return { topics }
     } finally {
       this.#heldBytes -= room.takenBytes
+      this.#parts.memory.noteBulk?.(room.takenBytes)
     }
   }
 

@@ -38,7 +38,7 @@ type Response = ResponseOf<typeof PRODUCE>
 type Result = Response['topics'][number]['partitions'][number]
 
 export interface ProduceParts {
-  readonly ports: Pick<Ports, 'clock' | 'compression' | 'metrics'>
+  readonly ports: Pick<Ports, 'clock' | 'compression' | 'memory' | 'metrics'>
   readonly store: Pick<EngineClient, 'append' | 'extent'>
   readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'>
   readonly standing: Pick<ClusterStanding, 'hasMetadata'> | undefined
@@ -106,6 +106,7 @@ export class ProduceService {
   /** Resolves when every entry has its result. */
   #store(entries: readonly Entry[], call: Call, expired: Promise<void>): Promise<void> {
     const connection = this.#connectionOf(call.caller)
+    if (this.#parts.standing?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
     const isReady =
       !this.#parts.alarms.isRaised && entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
     if (isReady && connection.last === undefined) return new Promise((resolve) => this.#appendAll(entries, call, resolve))
@@ -159,10 +160,9 @@ export class ProduceService {
 
   /** Calls `done` when the entry has its result, unless it returns a refusal. */
   #append(entry: Entry, { caller, version }: Call, done: () => void): BatchRefusal | undefined {
-    const { ports, store, topics, standing, alarms } = this.#parts
+    const { ports, store, topics, alarms } = this.#parts
     const { index, batch } = entry
     const topic = this.#topicOf(entry)
-    if (standing?.hasMetadata === false) return CUT_OFF
     if (topic?.filter !== undefined) return VIEW
     if (alarms.isRaised) return NO_ROOM
     const log = topic && topics.logOf(topic, index)
@@ -189,6 +189,7 @@ export class ProduceService {
     }
     this.#messages.add(count)
     this.#bytes.add(entry.batch.length)
+    this.#parts.ports.memory.noteBulk?.(entry.batch.length)
   }
 
   #refuse(entry: Entry, refusal: BatchRefusal, caller: Caller): void {
