@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+// How fast one node takes and serves Kafka batches of 64 records of 1 KiB, fsynced: megabytes of records for each second, and for each second of the node's processor
+// time. The second figure means something on a busy machine, too. The batches are made beforehand, so that the clients cost little.
+//
+//   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--profile DIRECTORY]
+//   node dist/test/bench/kafka-rate.js --partitions 100 [--rate 2000] [--seconds 5]
+//
+// The second form sends single records of 1 KiB at a steady rate, to one partition after the other, and prints how long their acknowledgements take.
+// With --profile, the node leaves a profile of its processor time there. --codec lz4 needs the program lz4.
+import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { FETCH } from '../../src/protocol/kafka/fetch/fetch-api.ts'
+import { PRODUCE } from '../../src/protocol/kafka/produce/produce-api.ts'
+import { CODEC } from '../../src/protocol/kafka/record/compression/decompress.ts'
+import { CREATE_TOPICS } from '../../src/protocol/kafka/topic/request/create-topics.ts'
+import { type KafkaNode, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
+import { WireClient } from '../cluster/kafka/wire-client.ts'
+import { fetchText, processorUs } from '../cluster/process-figures.ts'
+import type { TestLife } from '../cluster/server-process.ts'
+import { batchesIn, compressed, sentBatch } from '../unit/protocol/kafka/record/sent-batch.ts'
+
+const TOPIC = 'rate'
+const RECORD_BYTES = 1024
+const BATCH_RECORDS = 64
+/** As many producers as Java's, each with five requests under way. */
+const PRODUCERS = 8
+const UNDER_WAY = 5
+/** The defaults of Java's consumer. */
+const FETCH_LIMITS = { waitMsMax: 500, bytesMin: 1, bytesMax: 50 << 20 } as const
+const PARTITION_BYTES_MAX = 1 << 20
+
+/** Half of it is random, so that lz4 halves it. */
+const record = (): { value: Buffer } => ({ value: Buffer.concat([randomBytes(RECORD_BYTES / 2)], RECORD_BYTES) })
+const print = (figures: object): void => void process.stdout.write(`${JSON.stringify(figures)}\n`)
+
+async function produce(client: WireClient, index: number, records: Buffer): Promise<void> {
+  const { topics } = await client.call(PRODUCE, {
+    acks: -1,
+    timeoutMs: 30_000,
+    topics: [{ name: TOPIC, partitions: [{ index, records }] }],
+  })
+  const result = topics[0]?.partitions[0]
+  if (result?.error !== 0) throw new Error(`a batch was refused: ${result?.message}`)
+}
+
+async function consume(client: WireClient, end: number): Promise<void> {
+  for (let offset = 0; offset < end; ) {
+    const partitions = [{ index: 0, offset, bytesMax: PARTITION_BYTES_MAX }]
+    const { topics } = await client.call(FETCH, { ...FETCH_LIMITS, topics: [{ name: TOPIC, partitions }] }, 12)
+    const result = topics[0]?.partitions[0]
+    if (result?.error !== 0) throw new Error(`a fetch was refused with ${result?.error}`)
+    offset += BATCH_RECORDS * [...batchesIn(result.records)].length
+  }
+}
+
+async function rateOf(node: KafkaNode, bytes: number, work: () => Promise<unknown>): Promise<object> {
+  const [beganMs, usedUs] = [performance.now(), processorUs(node.process)]
+  await work()
+  const perSecond = Math.round(bytes / 1000 / (performance.now() - beganMs))
+  return { perSecond, perProcessorSecond: Math.round(bytes / (processorUs(node.process) - usedUs)) }
+}
+
+async function measureThroughput(context: TestLife, node: KafkaNode, megabytes: number, codec: string): Promise<void> {
+  const plain = sentBatch(Array.from({ length: BATCH_RECORDS }, record))
+  const batch = codec === 'lz4' ? compressed(plain, CODEC.lz4, (input) => execFileSync('lz4', ['-c', '-B4'], { input })) : plain
+  const count = Math.ceil((megabytes * 1e6) / (BATCH_RECORDS * RECORD_BYTES))
+  const bytes = count * BATCH_RECORDS * RECORD_BYTES
+  const producers = await Promise.all(Array.from({ length: PRODUCERS }, () => WireClient.connect(context, node.kafkaPort)))
+  let left = count
+  const keepSending = async (client: WireClient): Promise<void> => {
+    while (left-- > 0) await produce(client, 0, batch)
+  }
+  const megabytesIn = await rateOf(node, bytes, () =>
+    Promise.all(producers.flatMap((client) => Array.from({ length: UNDER_WAY }, () => keepSending(client)))),
+  )
+  const consumer = await WireClient.connect(context, node.kafkaPort)
+  const megabytesOut = await rateOf(node, bytes, () => consume(consumer, count * BATCH_RECORDS))
+  print({ codec, batchBytes: batch.length, megabytesIn, megabytesOut })
+}
+
+/** Of all logs of the node: each write is one fsync. */
+async function fsyncsOf(node: KafkaNode): Promise<number> {
+  const { text } = await fetchText(node.process, '/metrics')
+  return [...text.matchAll(/^robustmq_raft_write_duration_seconds_count\S* (\d+)$/gm)].reduce((sum, [, count]) => sum + Number(count), 0)
+}
+
+/** A delay counts from the moment at which the record was due, so that a node that stalls is not spared the records of that time. */
+async function measureDelays(
+  client: WireClient,
+  node: KafkaNode,
+  load: { partitions: number; rate: number; seconds: number },
+): Promise<void> {
+  const { partitions, rate, seconds } = load
+  const batch = sentBatch([record()])
+  await Promise.all(Array.from({ length: partitions }, (_, index) => produce(client, index, batch)))
+  const [fsyncs, usedUs, beganMs] = [await fsyncsOf(node), processorUs(node.process), performance.now()]
+  const answers: Promise<number>[] = []
+  for (let sent = 0; sent < rate * seconds; sent++) {
+    const dueMs = beganMs + (1000 * sent) / rate
+    while (performance.now() < dueMs) await sleep(1)
+    answers.push(produce(client, sent % partitions, batch).then(() => performance.now() - dueMs))
+  }
+  const delays = (await Promise.all(answers)).sort((a, b) => a - b)
+  const tookMs = performance.now() - beganMs
+  const delayAt = (share: number): number => Number(delays[Math.floor(share * delays.length)]?.toFixed(1))
+  print({
+    partitions,
+    recordsPerSecond: Math.round((1000 * delays.length) / tookMs),
+    p50Ms: delayAt(0.5),
+    p99Ms: delayAt(0.99),
+    fsyncsPerSecond: Math.round((1000 * ((await fsyncsOf(node)) - fsyncs)) / tookMs),
+    processorUsPerRecord: Math.round((processorUs(node.process) - usedUs) / delays.length),
+  })
+}
+
+async function main(): Promise<void> {
+  const text = { type: 'string' } as const
+  const { values } = parseArgs({ options: { megabytes: text, codec: text, profile: text, partitions: text, rate: text, seconds: text } })
+  const { megabytes = 1000, codec = 'none', profile, partitions, rate = 2000, seconds = 5 } = values
+  const endings: (() => Promise<void> | void)[] = []
+  const context: TestLife = { after: (end) => void endings.push(end) }
+  // Node.js takes these options from no variable.
+  const profiled = `node=$1; shift; exec "$node" --cpu-prof --cpu-prof-dir='${profile}' "$@"`
+  try {
+    const node = await startKafkaNode(context, profile === undefined ? {} : { prefix: ['bash', '-c', profiled, 'bash'] })
+    const client = await WireClient.connect(context, node.kafkaPort)
+    await client.call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: Number(partitions ?? 1) }] })
+    if (partitions === undefined) await measureThroughput(context, node, Number(megabytes), codec)
+    else await measureDelays(client, node, { partitions: Number(partitions), rate: Number(rate), seconds: Number(seconds) })
+    await node.process.stop()
+  } finally {
+    for (const end of endings.reverse()) await end()
+  }
+}
+
+await main()

@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/loop-share'
+import { ATTRIBUTE, RecordBatchBuilder } from '#contract/record/record-batch'
+import { NO_UUID } from '../../../../../src/protocol/kafka/codec/field.ts'
+import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { FetchService } from '../../../../../src/protocol/kafka/fetch/fetch-service.ts'
+import { GrowthWaiters } from '../../../../../src/protocol/kafka/fetch/growth-waiters.ts'
+import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition-ends.ts'
+import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
+import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
+import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
+import { SimMetrics } from '../../../../sim/metrics.ts'
+import { HandClock } from '../../../hand-clock.ts'
+import { FakeCaller, FakeLogs, PROPERTIES, settled, storedBatch } from '../record/fake-logs.ts'
+import { batchesIn, messagesIn, sentBatch } from '../record/sent-batch.ts'
+
+const WAIT_MS = 500
+const KIB = 1024
+
+function rig(filter?: string) {
+  const clock = new HandClock(1000)
+  const logs = new FakeLogs(filter)
+  const caller = new FakeCaller()
+  const metrics = new SimMetrics()
+  const node = { hasMetadata: true, catchUp: async (): Promise<void> => {} }
+  const topics = { ...logs, upToDate: async () => {} }
+  const waiters = new GrowthWaiters(logs, logs)
+  const service = new FetchService({
+    ...{ clock, metrics, memory: {}, topics, waiters },
+    ends: new PartitionEnds(logs, { catchUp: () => node.catchUp(), endOfMatching: async (log) => logs.extent(log).end }, topics),
+    reader: new PartitionReader(clock, logs, new ViewBatches(PROPERTIES)),
+    share: new LoopShare(clock),
+    lookup: new PartitionLookup(topics, node),
+  })
+  /** `offsets`: by partition. `result` is undefined while the fetch waits. */
+  const begin = (offsets: readonly number[], { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30 } = {}) => {
+    const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
+    const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
+    const plain = { replica: -1, isolation: 0, session: 0, sessionEpoch: -1, forgotten: [], rack: '' }
+    const request = { ...plain, waitMsMax: WAIT_MS, bytesMin, bytesMax, topics: [{ name: 'orders', id: NO_UUID, partitions }] }
+    const answer = service.answer(request, caller.call(12)).then(({ topics }) => topics[0]?.partitions ?? [])
+    return async () => {
+      await settled(clock)
+      return await Promise.race([answer, undefined])
+    }
+  }
+  const produce = (log: number, ...values: string[]): void => logs.add(log, storedBatch('orders', sentBatch(values), 0))
+  const publish = (payload: string, { attributes = 1, expiryMs = 0, properties = {}, count = 1 } = {}): void => {
+    const builder = new RecordBatchBuilder()
+    const all = attributes | ATTRIBUTE.headers | (expiryMs === 0 ? 0 : ATTRIBUTE.expiry)
+    const bytes = Buffer.from(payload)
+    for (let left = count; left > 0; left--)
+      builder.append(builder.topic('sensors/1'), all, 0, expiryMs, -1, PROPERTIES.encode(properties), bytes, 0, bytes.length)
+    logs.add(0, builder.build(), 77)
+  }
+  const waiting = (): number => metrics.value('robustmq_kafka_fetches_waiting')
+  return { clock, logs, caller, node, waiters, begin, produce, publish, waiting }
+}
+
+type Partitions = Awaited<ReturnType<ReturnType<ReturnType<typeof rig>['begin']>>>
+const offsetsOf = (partitions: Partitions) => partitions?.map(({ records }) => messagesIn(records).map(({ offset }) => offset))
+const errorsOf = (partitions: Partitions) => partitions?.map(({ error }) => error)
+
+test('a consumer gets whole batches with their offsets, and the bytes in the log stay as they are', async () => {
+  const { logs, begin, produce } = rig()
+  for (const size of [1, 20 * KIB, 1, 1, 20 * KIB]) produce(0, 'a', 'b'.repeat(size))
+  const stored = () => logs.logs.get(0)?.batches.map(({ bytes }) => Buffer.from(bytes))
+  const before = stored()
+  const partitions = await begin([3])()
+  assert.deepEqual(offsetsOf(partitions), [[2, 3, 4, 5, 6, 7, 8, 9]])
+  assert.deepEqual([partitions?.[0]?.highWatermark, partitions?.[0]?.lastStableOffset, stored()], [10, 10, before])
+})
+
+test('a fetch waits until it has min_bytes, also from partitions that have no log yet', async () => {
+  const { clock, caller, begin, produce, waiting } = rig()
+  const result = begin([0, 0], { bytesMin: 2 * KIB })
+  assert.deepEqual([await result(), waiting()], [undefined, 1])
+  produce(1, 'a'.repeat(KIB))
+  assert.equal(await result(), undefined)
+  produce(1, 'b'.repeat(KIB))
+  assert.deepEqual(offsetsOf(await result()), [[], [0, 1]])
+  assert.deepEqual([waiting(), clock.timerCount, caller.onClosed.size], [0, 0, 0])
+})
+
+test('a fetch is answered with what there is when its time is up or its client leaves, also one without partitions', async () => {
+  const { clock, caller, begin, produce, waiting } = rig()
+  produce(0, 'a')
+  const [some, none] = [begin([0], { bytesMin: KIB }), begin([])]
+  await settled(clock)
+  clock.pass(WAIT_MS - 1)
+  assert.deepEqual([await some(), await none()], [undefined, undefined])
+  clock.pass(1)
+  assert.deepEqual([offsetsOf(await some()), await none()], [[[0]], []])
+  const left = begin([1])
+  await settled(clock)
+  caller.close()
+  assert.deepEqual([offsetsOf(await left()), waiting(), clock.timerCount], [[[]], 0, 0])
+})
+
+test('only the first batch of a response exceeds a limit, and each partition is first in its turn', async () => {
+  const { begin, produce } = rig()
+  for (const log of [0, 0, 0, 1, 1, 2]) produce(log, 'x'.repeat(KIB))
+  assert.deepEqual(offsetsOf(await begin([0, 0, 0], { partitionBytesMax: 2.5 * KIB })()), [[0, 1], [0, 1], [0]])
+  assert.deepEqual(offsetsOf(await begin([0, 0, 0], { bytesMax: 4.5 * KIB })()), [[0, 1, 2], [0], []])
+  assert.deepEqual(offsetsOf(await begin([0, 0, 0], { bytesMax: 0 })()), [[], [], [0]])
+  assert.deepEqual(offsetsOf(await begin([0, 0, 0], { partitionBytesMax: 1, bytesMin: 9 * KIB })()), [[0], [], []])
+  assert.deepEqual(offsetsOf(await begin([0, 0, 0], { bytesMax: 1 })()), [[], [0], []])
+})
+
+test('responses that are gathered at the same time get smaller, so that their memory is bounded', async () => {
+  const { begin, produce } = rig()
+  for (let count = 0; count < 400; count++) produce(0, 'x'.repeat(60 * KIB))
+  const mebibytesOf = (partitions: Partitions): number =>
+    [partitions?.[0]?.records].flat().reduce((sum, piece) => sum + (piece?.length ?? 0), 0) / KIB ** 2
+  let sum = 0
+  for (const result of Array.from({ length: 40 }, () => begin([0]))) sum += mebibytesOf(await result())
+  assert.ok(sum > 100 && sum < 132, `${sum} MiB`)
+  assert.equal(Math.round(mebibytesOf(await begin([0])())), 16)
+})
+
+test('an offset beyond the end is out of range only when the node has caught up', async () => {
+  const { logs, node, begin, produce } = rig()
+  node.catchUp = async () => (logs.logs.has(0) ? undefined : produce(0, 'a', 'b'))
+  const partitions = await begin([1, 1])()
+  assert.deepEqual(
+    [errorsOf(partitions), offsetsOf(partitions)],
+    [
+      [0, KAFKA_ERROR.offsetOutOfRange],
+      [[0, 1], []],
+    ],
+  )
+  node.catchUp = () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader'))
+  assert.deepEqual(errorsOf(await begin([5])()), [KAFKA_ERROR.notLeaderOrFollower])
+})
+
+test('a consumer that retention overtakes during a fetch is told, and skips nothing', async () => {
+  const { logs, begin, produce } = rig()
+  for (const value of 'abcd') produce(0, value)
+  logs.onRead = () => Object.assign(logs.logs.get(0) ?? {}, { first: logs.reads.length === 1 ? 0 : 3 })
+  assert.deepEqual(offsetsOf(await begin([0])()), [[0]])
+  assert.deepEqual(errorsOf(await begin([1])()), [KAFKA_ERROR.offsetOutOfRange])
+})
+
+test('after a wait the right, the topic and the standing of the node are looked at again', async () => {
+  const changes: readonly (readonly [(given: ReturnType<typeof rig>) => void, number])[] = [
+    [({ caller }) => Object.assign(caller, { isAllowed: false }), KAFKA_ERROR.topicAuthorizationFailed],
+    [({ logs }) => Object.assign(logs, { topic: undefined }), KAFKA_ERROR.unknownTopicOrPartition],
+    [({ node }) => Object.assign(node, { hasMetadata: false }), KAFKA_ERROR.notLeaderOrFollower],
+  ]
+  for (const [change, code] of changes) {
+    const given = rig()
+    const waiting = given.begin([0, 0])
+    assert.equal(await waiting(), undefined)
+    change(given)
+    given.produce(1, 'secret')
+    for (const partitions of [await waiting(), await given.begin([0, 0])()])
+      assert.deepEqual(
+        [errorsOf(partitions), offsetsOf(partitions)],
+        [
+          [code, code],
+          [[], []],
+        ],
+      )
+  }
+})
+
+test('damage is told as an error of the storage', async () => {
+  const { logs, begin, produce } = rig()
+  produce(0, 'a')
+  logs.onRead = () => {
+    throw new PlatformError(ERROR_CODES.dataDamaged, 'a CRC is wrong')
+  }
+  assert.deepEqual(errorsOf(await begin([0])()), [KAFKA_ERROR.storageError])
+})
+
+test('a view shows the topic as key, properties as headers, and the removal of a retained message as a tombstone', async () => {
+  const { begin, publish } = rig('sensors/#')
+  publish('21.5', { properties: { userProperties: [['unit', 'C']], contentType: 'text/plain', isText: true, responseTopic: 'r' } })
+  publish('', { attributes: 0 })
+  publish('', { attributes: 2 | ATTRIBUTE.retain })
+  const headers = ['unit=C', 'mqtt.qos=1', 'mqtt.payload_format=1', 'mqtt.content_type=text/plain', 'mqtt.response_topic=r']
+  assert.deepEqual(messagesIn((await begin([0])())?.[0]?.records ?? null), [
+    { offset: 0, timeMs: 77, key: 'sensors/1', value: '21.5', headers },
+    { offset: 1, timeMs: 77, key: 'sensors/1', value: '', headers: ['mqtt.qos=0'] },
+    { offset: 2, timeMs: 77, key: 'sensors/1', value: null, headers: ['mqtt.qos=2', 'mqtt.retain=1'] },
+  ])
+})
+
+test('a view keeps to the limit of a partition although the stored batch is larger', async () => {
+  const { begin, publish } = rig('sensors/#')
+  publish('x'.repeat(KIB), { count: 200 })
+  const [partition] = (await begin([0], { partitionBytesMax: 70 * KIB })()) ?? []
+  assert.deepEqual([[...batchesIn(partition?.records ?? null)].length, partition?.highWatermark], [2, 200])
+})
+
+test('a view leaves out what has expired, also since it was last read, and ends at the last message that is left', async () => {
+  const { clock, begin, publish } = rig('sensors/#')
+  for (const expiryMs of [999, 0, 2000]) publish('a', { expiryMs })
+  assert.deepEqual(offsetsOf(await begin([0])()), [[1, 2]])
+  clock.pass(1000)
+  const partitions = await begin([0])()
+  assert.deepEqual([offsetsOf(partitions), partitions?.[0]?.highWatermark], [[[1]], 2])
+  const [atEnd] = (await begin([2], { bytesMin: 0 })()) ?? []
+  assert.deepEqual([atEnd?.records, atEnd?.highWatermark], [[], 2])
+})
+
+test('a run of expired messages that one fetch cannot pass in its time is passed by the next ones', async () => {
+  const { clock, logs, begin, publish } = rig('sensors/#')
+  for (let count = 0; count < 9; count++) publish('old', { expiryMs: 1 })
+  publish('new')
+  logs.onRead = () => clock.pass(WAIT_MS / 4)
+  const answers = [await begin([0])(), await begin([0])(), await begin([0])()]
+  assert.deepEqual(answers.map(offsetsOf), [[[]], [[]], [[9]]])
+  assert.deepEqual([answers[0]?.[0]?.highWatermark, logs.reads.length], [10, 10])
+})
+
+test('the consumer of a view goes on when retention has passed its offset', async () => {
+  const { logs, begin, publish } = rig('sensors/#')
+  for (const payload of 'abc') publish(payload)
+  Object.assign(logs.logs.get(0) ?? {}, { first: 2 })
+  assert.deepEqual(offsetsOf(await begin([0])()), [[2]])
+})

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
+import { NodeCompression } from '#runtime'
+import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { admitBatch } from '../../../../../src/protocol/kafka/produce/batch-check.ts'
+import { BatchRefusal } from '../../../../../src/protocol/kafka/produce/batch-refusal.ts'
+import { CODEC } from '../../../../../src/protocol/kafka/record/compression/decompress.ts'
+import { BATCH_AT, checksumOf, KAFKA_HEADER_BYTES, readInt64, writeInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
+import type { ProduceRules } from '../../../../../src/protocol/kafka/topic/topic.ts'
+import { HandClock } from '../../../hand-clock.ts'
+import { RULES } from '../record/fake-logs.ts'
+import { changed, compressed, messagesIn, SENT_MS, sentBatch } from '../record/sent-batch.ts'
+
+const PORTS = { clock: new HandClock(5000), compression: new NodeCompression() }
+const GOOD = sentBatch(
+  [
+    { key: 'k', value: 'a', timeMs: SENT_MS + 9 },
+    { value: 'b', headers: [['h', 'v']] },
+  ],
+  { producer: 0, epoch: 2, sequence: 7 },
+)
+const admit = (batch: Buffer, rules: Partial<ProduceRules> = {}, version = 11) => admitBatch(PORTS, batch, { ...RULES, ...rules }, version)
+const withAttributes = (attributes: number): Buffer => changed(GOOD, (batch) => batch.writeUInt16BE(attributes, BATCH_AT.attributes))
+
+function errorOf(...given: Parameters<typeof admit>): number {
+  const result = admit(...given)
+  return result instanceof BatchRefusal ? result.error : KAFKA_ERROR.none
+}
+
+test('the log is told how many messages a batch has, its newest time, and who has numbered it', () => {
+  assert.deepEqual(admit(Buffer.from(GOOD)), { count: 2, newestMs: SENT_MS + 9, producer: 1, producerEpoch: 2, firstSequence: 7 })
+  assert.deepEqual(admit(sentBatch([{ value: '', timeMs: -1 }])), {
+    count: 1,
+    newestMs: 0,
+    producer: 0,
+    producerEpoch: 0,
+    firstSequence: 0,
+  })
+})
+
+test('a batch that may not be stored is refused with the code that Kafka has for the reason', () => {
+  const { corruptMessage, invalidRecord, messageTooLarge, unsupportedCompressionType, invalidTimestamp } = KAFKA_ERROR
+  const cases: readonly (readonly [string, number, ...Parameters<typeof admit>])[] = [
+    ['nothing', invalidRecord, Buffer.alloc(0)],
+    ['an old format', invalidRecord, Buffer.from(GOOD).fill(1, BATCH_AT.magic, BATCH_AT.crc)],
+    ['cut', corruptMessage, GOOD.subarray(0, -1)],
+    ['a changed byte', corruptMessage, Buffer.from(GOOD).fill('x', GOOD.length - 1)],
+    ['two batches', invalidRecord, Buffer.concat([GOOD, GOOD])],
+    ['too large', messageTooLarge, GOOD, { batchBytesMax: GOOD.length - 1 }],
+    ['control', invalidRecord, withAttributes(0x20)],
+    ['transactional', KAFKA_ERROR.transactionalIdAuthorizationFailed, withAttributes(0x10)],
+    ['append time', invalidTimestamp, withAttributes(0x08)],
+    ['an unknown codec', unsupportedCompressionType, withAttributes(5)],
+    ['zstd in an old version', unsupportedCompressionType, withAttributes(CODEC.zstd), {}, 6],
+    ['a wrong count', invalidRecord, changed(GOOD, (batch) => batch.writeInt32BE(3, BATCH_AT.count))],
+    ['no sequence', invalidRecord, changed(GOOD, (batch) => batch.writeInt32BE(-1, BATCH_AT.firstSequence))],
+    ['a huge producer', invalidRecord, changed(GOOD, (batch) => batch.writeInt32BE(0x7fff_ffff, BATCH_AT.producer))],
+    ['a huge time', invalidTimestamp, changed(GOOD, (batch) => batch.writeInt32BE(0x7fff_ffff, BATCH_AT.baseTime))],
+    ['a record that is cut', invalidRecord, changed(GOOD.subarray(0, -1), () => {})],
+    ['bytes behind the records', invalidRecord, changed(Buffer.concat([GOOD, Buffer.of(0)]), () => {})],
+    ['no key in a compacted topic', invalidRecord, compressed(GOOD, CODEC.gzip, gzipSync), { isCompacted: true }],
+  ]
+  for (const [name, expected, ...given] of cases) assert.equal(errorOf(...given), expected, name)
+  assert.equal(errorOf(Buffer.from(GOOD), { batchBytesMax: GOOD.length }), KAFKA_ERROR.none)
+})
+
+test('whatever byte of a batch is wrong, it is refused or can be read', () => {
+  for (let at = BATCH_AT.attributes + 2; at < GOOD.length; at++) {
+    for (const byte of [0, 1, 0x7f, 0x80, 0xff]) {
+      const batch = changed(GOOD, (copy) => copy.fill(byte, at, at + 1))
+      if (errorOf(batch) === KAFKA_ERROR.none)
+        assert.deepEqual(
+          messagesIn(batch).map(({ offset }) => offset),
+          [0, 1],
+          `${at - KAFKA_HEADER_BYTES}`,
+        )
+    }
+  }
+})
+
+test('a newest time that the producer has left out is found, also in compressed records', () => {
+  const batch = changed(compressed(GOOD, CODEC.gzip, gzipSync), (copy) => writeInt64(copy, -1, BATCH_AT.newestTime))
+  assert.equal(errorOf(batch), KAFKA_ERROR.none)
+  assert.equal(readInt64(batch, BATCH_AT.newestTime), SENT_MS + 9)
+  assert.equal(batch.readUInt32BE(BATCH_AT.crc), checksumOf(batch))
+})
+
+test('in a topic with LogAppendTime all messages get the time of the node', () => {
+  const batch = Buffer.from(GOOD)
+  assert.equal(errorOf(batch, { hasAppendTime: true }), KAFKA_ERROR.none)
+  assert.deepEqual(
+    messagesIn(batch).map(({ timeMs }) => timeMs),
+    [5000, 5000],
+  )
+  assert.equal(batch.readUInt32BE(BATCH_AT.crc), checksumOf(batch))
+})

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { AppendOutcome, LogId } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { NodeCompression } from '#runtime'
+import { PublisherHold } from '../../../../../src/broker/alarm/publisher-hold.ts'
+import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { AlarmHold } from '../../../../../src/protocol/kafka/produce/alarm-hold.ts'
+import { ProduceService } from '../../../../../src/protocol/kafka/produce/produce-service.ts'
+import { ENOUGH_MEMORY } from '../../../../sim/memory.ts'
+import { SimMetrics } from '../../../../sim/metrics.ts'
+import { HandClock } from '../../../hand-clock.ts'
+import { FakeCaller, FakeLogs, settled } from '../record/fake-logs.ts'
+import { messagesIn, sentBatch } from '../record/sent-batch.ts'
+
+const { none, notEnoughReplicas, requestTimedOut } = KAFKA_ERROR
+const TIMEOUT_MS = 30_000
+
+function rig(filter?: string) {
+  const clock = new HandClock()
+  const logs = new FakeLogs(filter)
+  const caller = new FakeCaller()
+  const alarm = new PublisherHold()
+  const standing = { hasMetadata: true }
+  /** Values that were handed to the logs, in order. */
+  const appended: (string | null)[] = []
+  const answers: ((outcome: AppendOutcome) => void)[] = []
+  const waits: { resolve(): void; reject(error: Error): void }[] = []
+  const wait = (): Promise<void> => new Promise((resolve, reject) => waits.push({ resolve, reject }))
+  const append = (_log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void => {
+    const cursor = new RecordCursor()
+    cursor.reset(batch)
+    cursor.next()
+    appended.push(...messagesIn(batch.bytes.subarray(cursor.payloadStart, cursor.end)).map(({ value }) => value))
+    answers.push(done)
+  }
+  const makeLog = (index: number): LogId => {
+    logs.logs.set(index, { first: 0, end: 0, batches: [] })
+    return index
+  }
+  makeLog(0)
+  const service = new ProduceService({
+    ports: { clock, compression: new NodeCompression(), memory: ENOUGH_MEMORY, metrics: new SimMetrics() },
+    store: { append, extent: logs.extent },
+    topics: { ...logs, upToDate: wait, createLog: (_topic, index) => wait().then(() => makeLog(index)) },
+    standing,
+    alarms: new AlarmHold([alarm]),
+  })
+  /** Resolves with the error code. */
+  const send = async (records: Buffer, { index = 0, name = 'orders', acks = -1 } = {}): Promise<number | undefined> => {
+    const request = { transactionalId: null, acks, timeoutMs: TIMEOUT_MS, topics: [{ name, partitions: [{ index, records }] }] }
+    return (await service.answer(request, caller.call(11)))?.topics[0]?.partitions[0]?.error
+  }
+  const answerAll = async (outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }): Promise<void> => {
+    await settled(clock)
+    for (const done of answers.splice(0)) done(outcome)
+  }
+  return { clock, logs, caller, alarm, standing, appended, waits, makeLog, send, answerAll }
+}
+
+const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
+
+test('a batch does not overtake one that waits for its log, although the log is there by then', async () => {
+  const { clock, send, appended, waits, makeLog, answerAll } = rig()
+  const first = send(sentBatch(['first']), { index: 1 })
+  await settled(clock)
+  makeLog(1)
+  const second = send(sentBatch(['second']), { index: 1 })
+  const third = send(sentBatch(['third']), { index: 2 })
+  await settled(clock)
+  assert.deepEqual([appended, waits.length], [[], 2], 'both logs are being made')
+  for (const { resolve } of waits.reverse()) resolve()
+  await answerAll()
+  assert.deepEqual(await Promise.all([first, second, third]), [none, none, none])
+  assert.deepEqual([appended, clock.timerCount], [['first', 'second', 'third'], 0])
+})
+
+test('a producer is told that there is no such partition only when the node is up to date', async () => {
+  const { clock, logs, send, waits, makeLog, answerAll } = rig()
+  const sent = [send(sentBatch(['a']), { index: 3 }), send(sentBatch(['b']), { index: 4 }), send(sentBatch(['c']), { name: 'other' })]
+  await settled(clock)
+  logs.topic = logs.topic && { ...logs.topic, partitionCount: 4 }
+  makeLog(3)
+  waits[0]?.resolve()
+  waits[1]?.resolve()
+  waits[2]?.reject(new PlatformError(ERROR_CODES.notReady, 'no leader'))
+  await answerAll()
+  assert.deepEqual(await Promise.all(sent), [none, KAFKA_ERROR.unknownTopicOrPartition, notEnoughReplicas])
+})
+
+test('the batches behind one that was not stored are refused until it comes again', async () => {
+  const { send, appended, answerAll } = rig()
+  const first = send(numbered(0))
+  await answerAll({ kind: 'rejected', reason: 'busy' })
+  assert.deepEqual([await first, await send(numbered(1)), await send(numbered(2))], new Array(3).fill(notEnoughReplicas))
+  const again = [0, 1, 2].map((sequence) => send(numbered(sequence)))
+  await answerAll()
+  assert.deepEqual(
+    [await Promise.all(again), appended],
+    [
+      [none, none, none],
+      ['0', '0', '1', '2'],
+    ],
+  )
+})
+
+test('a producer that has gone on elsewhere, or begins anew, is not refused for ever', async () => {
+  const { send, appended, answerAll } = rig()
+  void send(numbered(0))
+  await answerAll({ kind: 'unknown' })
+  for (let attempt = 0; attempt < 5; attempt++) void send(numbered(100))
+  await answerAll({ kind: 'rejected', reason: 'too-large' })
+  void send(numbered(200, 1))
+  await answerAll()
+  assert.deepEqual(appended, ['0', '100', '200'])
+})
+
+test('while an alarm is raised batches wait, until it is lifted or their time is up', async () => {
+  const { clock, alarm, caller, send, appended, answerAll } = rig()
+  alarm.raise()
+  const early = send(sentBatch(['early']))
+  clock.pass(TIMEOUT_MS - 1)
+  const late = send(sentBatch(['late']))
+  clock.pass(1)
+  assert.equal(await early, requestTimedOut)
+  await settled(clock)
+  assert.deepEqual(appended, [])
+  alarm.lift()
+  await answerAll()
+  assert.deepEqual([await late, appended, caller.onClosed.size], [none, ['late'], 0])
+})
+
+test('what the log says, or that it says nothing, is answered with a code that makes clients do the right thing', async () => {
+  const { clock, send, answerAll } = rig()
+  const outcomes: readonly (readonly [AppendOutcome, number])[] = [
+    [{ kind: 'unknown' }, requestTimedOut],
+    [{ kind: 'rejected', reason: 'stopping' }, notEnoughReplicas],
+    [{ kind: 'rejected', reason: 'too-large' }, KAFKA_ERROR.messageTooLarge],
+    [{ kind: 'rejected', reason: 'removed' }, KAFKA_ERROR.unknownTopicOrPartition],
+    [{ kind: 'rejected', reason: 'sequence' }, KAFKA_ERROR.outOfOrderSequenceNumber],
+    [{ kind: 'rejected', reason: 'producer-epoch' }, KAFKA_ERROR.invalidProducerEpoch],
+  ]
+  for (const [outcome, code] of outcomes) {
+    const sent = send(sentBatch(['a']))
+    await answerAll(outcome)
+    assert.equal(await sent, code)
+  }
+  const unanswered = send(sentBatch(['a']))
+  clock.pass(TIMEOUT_MS)
+  assert.equal(await unanswered, requestTimedOut)
+})
+
+test('nothing is stored for a view, without the right, with wrong acks, or by a node that is cut off', async () => {
+  assert.equal(await rig('sensors/#').send(sentBatch(['a'])), KAFKA_ERROR.policyViolation)
+  const { send, caller, standing, appended, waits } = rig()
+  assert.equal(await send(sentBatch(['a']), { acks: 2 }), KAFKA_ERROR.invalidRequiredAcks)
+  standing.hasMetadata = false
+  assert.equal(await send(sentBatch(['a'])), KAFKA_ERROR.notLeaderOrFollower)
+  assert.equal(await send(sentBatch(['a']), { index: 1 }), KAFKA_ERROR.notLeaderOrFollower)
+  standing.hasMetadata = true
+  caller.isAllowed = false
+  assert.equal(await send(sentBatch(['a']), { index: 1 }), KAFKA_ERROR.topicAuthorizationFailed)
+  assert.deepEqual([appended, waits], [[], []])
+})
+
+test('with acks=0 there is no answer, and a failure ends the connection', async () => {
+  const { send, caller, answerAll } = rig()
+  const stored = send(sentBatch(['a']), { acks: 0 })
+  await answerAll()
+  assert.deepEqual([await stored, caller.isClosed], [undefined, false])
+  assert.deepEqual([await send(Buffer.from('no batch'), { acks: 0 }), caller.isClosed], [undefined, true])
+})

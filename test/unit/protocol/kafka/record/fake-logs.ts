@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+// Topics, logs and a client for the services that produce and fetch. What takes time in a node waits here until the test lets it go on.
+import { setImmediate } from 'node:timers/promises'
+import type { LogDescription, LogId, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import { type RecordBatch, RecordBatchBuilder } from '#contract/record/record-batch'
+import { decodeMessageProperties, encodeMessageProperties } from '#protocol'
+import { BATCH_AT } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
+import type { Call, Caller, Rights } from '../../../../../src/protocol/kafka/service.ts'
+import type { KafkaTopic, ProduceRules } from '../../../../../src/protocol/kafka/topic/topic.ts'
+import type { HandClock } from '../../../hand-clock.ts'
+
+export const PROPERTIES = { encode: encodeMessageProperties, decode: decodeMessageProperties }
+export const RULES: ProduceRules = { batchBytesMax: 1 << 20, isCompacted: false, hasAppendTime: false }
+
+export function storedBatch(topic: string, batch: Buffer, position: number): RecordBatch {
+  const builder = new RecordBatchBuilder()
+  const fields = { count: batch.readInt32BE(BATCH_AT.count), newestMs: 0, producer: 0, producerEpoch: 0, firstSequence: 0 }
+  builder.appendPacked(builder.topic(topic), fields, batch)
+  const stored = builder.build()
+  stored.stamp(position, 1, 1)
+  return stored
+}
+
+/** Resolves when nothing is left to do but for timers. */
+export async function settled(clock: HandClock): Promise<void> {
+  do await setImmediate()
+  while (clock.endTurn())
+}
+
+export class FakeCaller implements Caller {
+  readonly address = '127.0.0.1'
+  readonly localHost = '127.0.0.1'
+  readonly userName = undefined
+  readonly isTls = false
+  readonly rights: Rights
+  readonly onClosed = new Set<() => void>()
+  isAllowed = true
+  isClosed = false
+
+  constructor() {
+    const may = (): boolean => this.isAllowed
+    this.rights = { sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
+  }
+
+  call(version: number): Call {
+    return { caller: this, version, clientId: 'test' }
+  }
+
+  whenClosed(closed: () => void): () => void {
+    this.onClosed.add(closed)
+    return () => this.onClosed.delete(closed)
+  }
+
+  close(): void {
+    this.isClosed = true
+    for (const closed of this.onClosed) closed()
+  }
+
+  refused(): void {}
+}
+
+/** The log of a partition has its index as its number, so a test has one topic. */
+export class FakeLogs {
+  topic: KafkaTopic | undefined
+  readonly logs = new Map<LogId, { first: number; end: number; batches: RecordBatch[] }>()
+  readonly reads: ReadRequest[] = []
+  onRead = (): void => {}
+  #grown: (log: LogId) => void = () => {}
+
+  constructor(filter?: string) {
+    this.topic = { name: 'orders', id: '1'.repeat(32), partitionCount: 3, filter, rules: RULES }
+  }
+
+  readonly byName = (name: string): KafkaTopic | undefined => (name === this.topic?.name ? this.topic : undefined)
+  readonly byId = (id: string): KafkaTopic | undefined => (id === this.topic?.id ? this.topic : undefined)
+  readonly logOf = (_topic: KafkaTopic, index: number): LogId | undefined => (this.logs.has(index) ? index : undefined)
+  readonly extent = (log: LogId): { first: number; end: number } => ({
+    first: this.logs.get(log)?.first ?? 0,
+    end: this.logs.get(log)?.end ?? 0,
+  })
+
+  readonly describe = (id: LogId): LogDescription => ({
+    id,
+    storage: 'segment',
+    model: 'independent',
+    partition: { topic: 'orders', topicId: '1'.repeat(32), index: id },
+  })
+
+  readonly follow = (grown: (log: LogId) => void): void => {
+    this.#grown = grown
+  }
+
+  /** One batch at a time, as an engine may. */
+  readonly read = async (request: ReadRequest): Promise<ReadResult> => {
+    this.reads.push(request)
+    this.onRead()
+    const { first, end } = this.extent(request.log)
+    const from = Math.max(first, request.from)
+    const batch = this.logs.get(request.log)?.batches.find(({ basePosition, recordCount }) => basePosition + recordCount > from)
+    const next = batch === undefined ? end : batch.basePosition + batch.recordCount
+    return { batches: batch === undefined ? [] : [batch], next, atEnd: next === end, from }
+  }
+
+  add(log: LogId, batch: RecordBatch, appendTimeMs = 1): void {
+    const state = this.logs.get(log) ?? { first: 0, end: 0, batches: [] }
+    this.logs.set(log, state)
+    batch.stamp(state.end, appendTimeMs, 1)
+    state.batches.push(batch)
+    state.end += batch.recordCount
+    this.#grown(log)
+  }
+}
