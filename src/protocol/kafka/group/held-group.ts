@@ -57,12 +57,13 @@ export class HeldGroup {
     this.offsets = new OffsetTable(blocks)
     this.#host = host
     this.#record = record
-    this.#emptySinceMs = members?.emptySinceMs ?? 0
     this.#usedAtMs = clock.realtime()
     const snapshot = members?.snapshot
     if (snapshot === undefined) this.#members = new ClassicGroup()
     else if (snapshot.type === 'classic') this.#members = ClassicGroup.restore(snapshot, clock.monotonic())
     else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, host.settings().consumerSessionTimeout, clock.monotonic())
+    // Members that were still joining are not stored: then the group is empty from now on.
+    this.#emptySinceMs = members === undefined || this.#members.size > 0 ? 0 : members.emptySinceMs || this.#usedAtMs
     this.#seen.generation = this.#members.generation
     this.#afterStep()
   }

@@ -396,9 +396,12 @@ export class ClassicGroup implements Membership {
     return decodeSubscription(protocols.get(this.protocolName ?? '') ?? protocols.values().next().value ?? NO_BYTES)
   }
 
-  /** A phase may take as long as the most patient member allows. */
+  /** A phase may take as long as the most patient member allows. Older clients expect to have at least a session for their SyncGroup. */
   #beginPhase(nowMs: number): void {
-    const timeoutMs = this.members.reduce((longest, { offer }) => Math.max(longest, offer.rebalanceTimeoutMs), 0)
+    const isJoining = this.state === 'PreparingRebalance'
+    const timeoutOf = ({ rebalanceTimeoutMs, sessionTimeoutMs }: MemberOffer): number =>
+      Math.max(rebalanceTimeoutMs, isJoining ? 0 : sessionTimeoutMs)
+    const timeoutMs = this.members.reduce((longest, { offer }) => Math.max(longest, timeoutOf(offer)), 0)
     this.#phaseEndsMs = this.size === 0 ? NEVER : nowMs + timeoutMs
     this.#wakeAt(this.#phaseEndsMs)
   }

@@ -8,6 +8,7 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.ts'
 import {
   bytesOfProfile,
+  bytesOfTexts,
   type ConsumerHeartbeat,
   type ConsumerMember,
   consumerMember,
@@ -43,7 +44,6 @@ export class ConsumerGroup implements Membership {
   readonly protocolType = CONSUMER_PROTOCOL_TYPE
   /** The epoch of the group, and of the targets: they are made in the step that raises it. */
   generation: number
-  bytes = 0
   changes = 0
   dueMs = NEVER
   readonly #catalogue: TopicCatalogue
@@ -52,6 +52,9 @@ export class ConsumerGroup implements Membership {
   readonly #held = new Set<string>()
   /** By regular expression. */
   readonly #matches = new Map<string, Matches>()
+  #profileBytes = 0
+  /** The topics that an expression matches count for each of its members, as if it had named them. */
+  #matchedBytes = 0
   #partitionCounts: ReadonlyMap<string, number> = new Map()
   /** Of the catalogue with which `#partitionCounts` was last compared. */
   #catalogueVersion = NO_VERSION
@@ -70,12 +73,17 @@ export class ConsumerGroup implements Membership {
       group.dueMs = nowMs + sessionTimeoutMs
     }
     for (const matches of snapshot.matches) group.#matches.set(matches.regex, { ...matches, version: NO_VERSION })
+    group.#weighMatches()
     group.#partitionCounts = new Map(snapshot.partitionCounts)
     return group
   }
 
   get size(): number {
     return this.#members.size
+  }
+
+  get bytes(): number {
+    return this.#profileBytes + this.#matchedBytes
   }
 
   get members(): readonly Readonly<ConsumerMember>[] {
@@ -116,7 +124,7 @@ export class ConsumerGroup implements Membership {
     if (known !== undefined && epoch < 0) return this.#leave(known, epoch, nowMs + rules.sessionTimeoutMs)
 
     const profile = profileAfter(heartbeat, isJoining ? undefined : known?.profile)
-    const growth = bytesOfProfile(profile) - (known === undefined ? 0 : bytesOfProfile(known.profile))
+    const growth = this.#growthBy(profile, known?.profile, heartbeat.matched)
     if (growth > 0 && this.bytes + growth > rules.bytesMax) return withoutAssignment(KAFKA_ERROR.groupMaxSizeReached, 0)
     const isSubscribedAnew = known === undefined || !subscribesAlike(known.profile, profile)
     const member = known === undefined || isJoining ? this.#admit(memberId, profile, known) : this.#update(known, profile)
@@ -170,6 +178,17 @@ export class ConsumerGroup implements Membership {
     return known.id === memberId || succeeds ? KAFKA_ERROR.none : KAFKA_ERROR.unreleasedInstanceId
   }
 
+  #growthBy(profile: MemberProfile, before: MemberProfile | undefined, matched: Matches | undefined): number {
+    const { regex } = profile
+    const names = regex === null || regex === before?.regex ? [] : ((matched ?? this.#matches.get(regex))?.names ?? [])
+    return bytesOfProfile(profile) + bytesOfTexts(names) - (before === undefined ? 0 : bytesOfProfile(before))
+  }
+
+  #weighMatches(): void {
+    const sizes = new Map([...this.#matches].map(([regex, { names }]) => [regex, bytesOfTexts(names)]))
+    this.#matchedBytes = this.members.reduce((sum, { profile }) => sum + (sizes.get(profile.regex ?? '') ?? 0), 0)
+  }
+
   /** A member that joins holds nothing. It inherits the target of its former self. */
   #admit(id: string, profile: MemberProfile, former: ConsumerMember | undefined): ConsumerMember {
     if (former !== undefined) this.#remove(former)
@@ -179,7 +198,7 @@ export class ConsumerGroup implements Membership {
   }
 
   #update(member: ConsumerMember, profile: MemberProfile): ConsumerMember {
-    this.bytes += bytesOfProfile(profile) - bytesOfProfile(member.profile)
+    this.#profileBytes += bytesOfProfile(profile) - bytesOfProfile(member.profile)
     member.profile = profile
     return member
   }
@@ -253,6 +272,7 @@ export class ConsumerGroup implements Membership {
     const members = [...this.#members.values()]
     const expressions = new Set(members.map(({ profile }) => profile.regex))
     for (const regex of this.#matches.keys()) if (!expressions.has(regex)) this.#matches.delete(regex)
+    this.#weighMatches()
     this.#partitionCounts = this.#countPartitions()
     const subscribers = members.map(({ id, profile, target }) => ({
       name: profile.instanceId ?? id,
@@ -268,13 +288,13 @@ export class ConsumerGroup implements Membership {
   #add(member: ConsumerMember): void {
     this.#members.set(member.id, member)
     for (const key of [...member.assigned, ...member.revoking]) this.#held.add(key)
-    this.bytes += member.id.length + bytesOfProfile(member.profile)
+    this.#profileBytes += member.id.length + bytesOfProfile(member.profile)
   }
 
   #remove(member: ConsumerMember): void {
     this.#members.delete(member.id)
     for (const key of [...member.assigned, ...member.revoking]) this.#held.delete(key)
-    this.bytes -= member.id.length + bytesOfProfile(member.profile)
+    this.#profileBytes -= member.id.length + bytesOfProfile(member.profile)
     this.changes++
   }
 }

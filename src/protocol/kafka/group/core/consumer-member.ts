@@ -111,6 +111,7 @@ export const isSameList = (one: readonly string[], other: readonly string[]): bo
 export const subscribesAlike = (one: MemberProfile, other: MemberProfile): boolean =>
   one.regex === other.regex && one.assignor === other.assignor && isSameList(one.topicNames, other.topicNames)
 
-export function bytesOfProfile({ instanceId, rackId, clientId, regex, topicNames }: MemberProfile): number {
-  return [instanceId, rackId, clientId, regex, ...topicNames].reduce((sum, text) => sum + (text?.length ?? 0) + 4, MEMBER_BYTES)
-}
+export const bytesOfTexts = (texts: readonly (string | null)[]): number => texts.reduce((sum, text) => sum + (text?.length ?? 0) + 4, 0)
+
+export const bytesOfProfile = ({ instanceId, rackId, clientId, regex, topicNames }: MemberProfile): number =>
+  MEMBER_BYTES + bytesOfTexts([instanceId, rackId, clientId, regex]) + bytesOfTexts(topicNames)

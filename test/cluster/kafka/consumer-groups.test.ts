@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+// Consumer groups of real clients in both protocols, and a coordinator that is killed.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import { Consumer } from '@platformatic/kafka'
+import kafkajs from 'kafkajs'
+import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
+import { FIND_COORDINATOR, HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from '../../../src/protocol/kafka/group/message/member-messages.ts'
+import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
+import type { TestLife } from '../server-process.ts'
+import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
+import { WireClient } from './wire-client.ts'
+
+const PATIENT = { timeout: 120_000 }
+const PARTITIONS = [0, 1, 2, 3]
+
+/** Gives up when the timeout of the test does. */
+async function until(signal: AbortSignal, isSo: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await isSo())) await pause(50, undefined, { signal })
+}
+
+/** Has created the topic 'orders'. */
+async function operator(life: TestLife, bootstrap: string) {
+  const kafka = new kafkajs.Kafka({
+    brokers: bootstrap.split(','),
+    logLevel: kafkajs.logLevel.NOTHING,
+    retry: { retries: 20, maxRetryTime: 1000 },
+  })
+  const [admin, producer] = [kafka.admin(), kafka.producer()]
+  life.after(async () => void (await Promise.all([admin.disconnect(), producer.disconnect()])))
+  await Promise.all([admin.connect(), producer.connect()])
+  await admin.createTopics({ topics: [{ topic: 'orders', numPartitions: PARTITIONS.length }] })
+  return {
+    kafka,
+    admin,
+    /** To each partition. */
+    send: (round: string) =>
+      producer.send({ topic: 'orders', messages: PARTITIONS.map((partition) => ({ partition, value: `${round}${partition}` })) }),
+    committed: async (groupId: string): Promise<string> =>
+      (await admin.fetchOffsets({ groupId, topics: ['orders'] }))
+        .flatMap(({ partitions }) => partitions.map(({ offset }) => offset))
+        .join(),
+    /** How many partitions each member has, once the group is stable. */
+    shares: async (groupId: string): Promise<string> => {
+      const [group] = (await admin.describeGroups([groupId])).groups
+      const decode = kafkajs.AssignerProtocol.MemberAssignment.decode
+      const counts = group?.members.map(({ memberAssignment }) => decode(memberAssignment)?.assignment['orders']?.length)
+      return group?.state === 'Stable' ? String(counts) : ''
+    },
+  }
+}
+
+describe('a consumer group', () => {
+  it('of kafkajs grows and shrinks, and goes on at its offsets after the node was killed', PATIENT, async (t) => {
+    const node = await startKafkaNode(t)
+    const { kafka, admin, send, committed, shares } = await operator(t, node.bootstrap)
+    const read: string[] = []
+    const start = async () => {
+      const consumer = kafka.consumer({ groupId: 'billing', heartbeatInterval: 100, maxWaitTimeInMs: 100 })
+      t.after(() => consumer.disconnect())
+      await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+      await consumer.run({ eachMessage: async ({ message }) => void read.push(String(message.value)) })
+      return consumer
+    }
+    const [first, second] = [await start(), await start()]
+    await until(t.signal, async () => (await shares('billing')) === '2,2')
+    await send('a')
+    await until(t.signal, async () => (await committed('billing')) === '1,1,1,1')
+    await first.disconnect()
+    await send('b')
+    await until(t.signal, async () => (await committed('billing')) === '2,2,2,2')
+    await second.disconnect()
+
+    await node.process.kill()
+    await node.again()
+    assert.deepEqual((await admin.listGroups()).groups, [{ groupId: 'billing', protocolType: 'consumer' }])
+    read.length = 0
+    await send('c')
+    const third = await start()
+    await until(t.signal, () => read.length >= 4)
+    assert.deepEqual(read.sort(), ['c0', 'c1', 'c2', 'c3'])
+    await third.disconnect()
+  })
+
+  it('of the consumer protocol is given its partitions by the node', PATIENT, async (t) => {
+    const node = await startKafkaNode(t, { settings: ['kafka.consumer_heartbeat_interval=100ms'] })
+    const { send, committed, shares } = await operator(t, node.bootstrap)
+    const read = new Set<string>()
+    const start = async () => {
+      const consumer = new Consumer({
+        clientId: 'modern',
+        groupId: 'modern',
+        bootstrapBrokers: [node.bootstrap],
+        groupProtocol: 'consumer',
+      })
+      const stream = await consumer.consume({
+        topics: ['orders'],
+        mode: 'committed',
+        fallbackMode: 'earliest',
+        maxWaitTime: 100,
+        autocommit: true,
+      })
+      stream.on('data', ({ value }) => read.add(String(value)))
+      return consumer
+    }
+    const [first, second] = [await start(), await start()]
+    try {
+      await until(t.signal, async () => (await shares('modern')) === '2,2')
+      await send('a')
+      await until(t.signal, async () => (await committed('modern')) === '1,1,1,1')
+      await first.close(true)
+      await until(t.signal, async () => (await shares('modern')) === '4')
+      await send('b')
+      await until(t.signal, () => read.size === 8)
+    } finally {
+      await Promise.all([first.close(true), second.close(true)])
+    }
+  })
+
+  it('keeps its generation and offsets when its coordinator is killed', PATIENT, async (t) => {
+    const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(t)
+    const { admin } = await operator(t, bootstrap)
+    await until(t.signal, async () => (await admin.describeCluster()).brokers.length === 3)
+    const clients = new Map<number, WireClient>()
+    for (const node of cluster.nodes) clients.set(node, await WireClient.connect(t, kafkaPortOf(node)))
+    let coordinator = 0
+    /** As clients do: looks for the coordinator, and again when that says that it is none. */
+    async function ask<T extends { readonly error: number }>(request: (client: WireClient) => Promise<T>): Promise<T> {
+      for (;;) {
+        const [any] = clients.values()
+        coordinator = (await any?.call(FIND_COORDINATOR, { key: 'g' }, 3))?.nodeId ?? 0
+        const client = clients.get(coordinator)
+        const answer = client && (await request(client))
+        if (answer !== undefined && answer.error !== KAFKA_ERROR.notCoordinator) return answer
+        await pause(50, undefined, { signal: t.signal })
+      }
+    }
+    const join = { groupId: 'g', memberId: '', instanceId: 'only', sessionTimeoutMs: 120_000, protocolType: 'own' }
+    const { memberId, generation } = await ask((client) =>
+      client.call(JOIN_GROUP, { ...join, protocols: [{ name: 'p', metadata: Buffer.of(1) }] }),
+    )
+    const sender = { groupId: 'g', memberId, generation }
+    await ask((client) => client.call(SYNC_GROUP, { ...sender, assignments: [{ memberId, assignment: Buffer.from('mine') }] }))
+    const topics = [{ name: 'orders', partitions: [{ index: 2, offset: 42, metadata: null }] }]
+    await ask(async (client) => (await client.call(OFFSET_COMMIT, { ...sender, topics })).topics[0]?.partitions[0] ?? assert.fail())
+
+    clients.delete(coordinator)
+    await cluster.process(coordinator).kill()
+    assert.equal((await ask((client) => client.call(HEARTBEAT, sender))).error, KAFKA_ERROR.none)
+    assert.equal(String((await ask((client) => client.call(SYNC_GROUP, { ...sender, assignments: [] }))).assignment), 'mine')
+    const fetched = await ask((client) => client.call(OFFSET_FETCH, { groupId: 'g', topics: null }, 7))
+    assert.deepEqual(
+      fetched.topics[0]?.partitions.map(({ index, offset }) => [index, offset]),
+      [[2, 42]],
+    )
+  })
+})

@@ -1,0 +1,376 @@
+// SPDX-License-Identifier: Apache-2.0
+// Groups through their requests: what is stored, what the next coordinator finds, and what a former one can still do.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { KvClient } from '#contract/client/kv-client'
+import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { decodeAssignment, encodeAssignment, encodeSubscription } from '../../../../../src/protocol/kafka/group/core/consumer-protocol.ts'
+import {
+  CONSUMER_GROUP_DESCRIBE,
+  DELETE_GROUPS,
+  DESCRIBE_GROUPS,
+  LIST_GROUPS,
+} from '../../../../../src/protocol/kafka/group/message/admin-messages.ts'
+import {
+  CONSUMER_GROUP_HEARTBEAT,
+  FIND_COORDINATOR,
+  HEARTBEAT,
+  JOIN_GROUP,
+  LEAVE_GROUP,
+  SYNC_GROUP,
+} from '../../../../../src/protocol/kafka/group/message/member-messages.ts'
+import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from '../../../../../src/protocol/kafka/group/message/offset-messages.ts'
+import { GroupMetrics } from '../../../../../src/protocol/kafka/group/operator/group-metrics.ts'
+import { LagSurvey } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
+import { OwnGroups } from '../../../../../src/protocol/kafka/group/operator/own-groups.ts'
+import { type GroupNode, GroupWorld } from './group-nodes.ts'
+
+const DAY_MS = 86_400_000
+const OUTSIDER = { groupId: 'g', memberId: '', generation: -1 }
+const JOIN = {
+  groupId: 'g',
+  memberId: '',
+  sessionTimeoutMs: 30_000,
+  protocolType: 'consumer',
+  protocols: [{ name: 'range', metadata: encodeSubscription(['t']) }],
+}
+const CONSUMER = { groupId: 'g', memberId: 'm', epoch: 0, rebalanceTimeoutMs: 1000, topicNames: ['t'] }
+
+const commitOf = (offset: number, sender = OUTSIDER, name = 't', metadata = '') => ({
+  ...sender,
+  topics: [{ name, partitions: [{ index: 0, offset, metadata }] }],
+})
+
+const commit = async (node: GroupNode, ...what: Parameters<typeof commitOf>): Promise<number | undefined> =>
+  (await node.call(OFFSET_COMMIT, commitOf(...what))).topics[0]?.partitions[0]?.error
+
+async function committed(node: GroupNode, groupId = 'g', name = 't'): Promise<number | string | undefined> {
+  const { error, topics } = await node.call(OFFSET_FETCH, { groupId, topics: [{ name, partitions: [0] }] }, 7)
+  return error === 0 ? topics[0]?.partitions[0]?.offset : `error ${error}`
+}
+
+/** The only member of a group, in a version that needs no second join. */
+async function member(node: GroupNode, assignment = encodeAssignment([{ name: 't', partitions: [0, 1] }])): Promise<typeof OUTSIDER> {
+  const { memberId, generation } = await node.call(JOIN_GROUP, JOIN, 3)
+  const sender = { groupId: 'g', memberId, generation }
+  assert.equal((await node.call(SYNC_GROUP, { ...sender, assignments: [{ memberId, assignment }] })).error, 0)
+  return sender
+}
+
+const listed = async (node: GroupNode): Promise<string> =>
+  (await node.call(LIST_GROUPS, {})).groups.map(({ groupId, state }) => `${groupId} ${state}`).join()
+
+/** The store of the world, whose transactions go through `transaction`. */
+function tapped({ meta }: GroupWorld, transaction: KvClient['transaction']): KvClient {
+  const { kv } = meta.service
+  return { transaction, get: kv.get.bind(kv), range: kv.range.bind(kv), openSession: kv.openSession.bind(kv) } as KvClient
+}
+
+describe('a coordinator that follows another', () => {
+  it('goes on with the members and offsets without a rebalance, and the former one can neither commit nor tell offsets', async () => {
+    const world = await GroupWorld.create()
+    const [one, two] = [await world.node(1), await world.node(2)]
+    const sender = await member(one)
+    assert.equal(await commit(one, 5, sender), 0)
+    assert.equal((await two.call(HEARTBEAT, sender)).error, 0)
+    assert.equal(await commit(one, 6, sender), KAFKA_ERROR.notCoordinator)
+    assert.equal(await committed(two), 5)
+    assert.equal(await commit(one, 7, sender), 0, 'it takes the group up anew')
+    assert.equal(await committed(two), 'error 16')
+    assert.equal(await committed(two), 7)
+  })
+
+  it('finds a group that is larger than a transaction, and the chunks go when it shrinks', async () => {
+    const world = await GroupWorld.create()
+    const [one, two] = [await world.node(1), await world.node(2)]
+    const assignment = Buffer.alloc(2_000_000, 'large assignment')
+    const sender = await member(one, assignment)
+    assert.ok((await two.call(SYNC_GROUP, { ...sender, assignments: [] })).assignment.equals(assignment))
+    await two.call(LEAVE_GROUP, sender, 0)
+    assert.equal(await world.storedKeys(), 2)
+  })
+
+  it('finds the state before a large write that was cut short', async () => {
+    const world = await GroupWorld.create()
+    let left = Number.POSITIVE_INFINITY
+    const dying = tapped(world, (...call) =>
+      left-- > 0 ? world.meta.service.kv.transaction(...call) : Promise.reject(new PlatformError(ERROR_CODES.stopping, 'dies')),
+    )
+    const one = await world.node(1, [], dying)
+    const { memberId, generation } = await one.call(JOIN_GROUP, JOIN, 3)
+    left = 2
+    const sync = { groupId: 'g', memberId, generation, assignments: [{ memberId, assignment: Buffer.alloc(2_000_000) }] }
+    assert.equal((await one.call(SYNC_GROUP, sync)).error, KAFKA_ERROR.notCoordinator)
+    assert.equal(await listed(await world.node(2)), 'g CompletingRebalance')
+  })
+
+  it('is looked for by those who waited at the former one', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    await member(one)
+    const waiting = one.send(JOIN_GROUP, JOIN, 3)
+    one.pick(2)
+    assert.equal((await world.settle(waiting)).error, KAFKA_ERROR.notCoordinator)
+    assert.equal((await one.call(FIND_COORDINATOR, { keys: ['g'] })).coordinators[0]?.nodeId, 2)
+    assert.equal(await listed(one), '')
+  })
+
+  it('ends the sessions of members that never come', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    await member(one)
+    one.pick(2)
+    const two = await world.node(2)
+    await world.pass(5000)
+    await world.pass(JOIN.sessionTimeoutMs)
+    assert.equal(await listed(two), 'g Empty')
+  })
+})
+
+describe('committed offsets', () => {
+  it('are gathered: a thousand commits of fifty groups take a few transactions, and keep their order', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    const commits = Array.from({ length: 50 }, (_, group) => ({ ...OUTSIDER, groupId: `g${group}` }))
+    await world.settle(Promise.all(commits.flatMap((sender) => [1, 2].map((offset) => one.send(OFFSET_COMMIT, commitOf(offset, sender))))))
+    assert.equal(await committed(one, 'g7'), 2)
+    const before = world.meta.metadata.entries.length
+    await world.settle(Promise.all(Array.from({ length: 1000 }, (_, at) => one.send(OFFSET_COMMIT, commitOf(at, commits[at % 50])))))
+    assert.ok(world.meta.metadata.entries.length - before <= 2)
+    assert.equal(await committed(await world.node(2), 'g49'), 999)
+  })
+
+  it('of one group are stored although another in the same transaction was taken over', async () => {
+    const world = await GroupWorld.create()
+    const [one, two] = [await world.node(1), await world.node(2)]
+    const senders = [OUTSIDER, { ...OUTSIDER, groupId: 'other' }]
+    for (const sender of senders) await commit(one, 1, sender)
+    await commit(two, 2)
+    const answers = await world.settle(Promise.all(senders.map((sender) => one.send(OFFSET_COMMIT, commitOf(3, sender)))))
+    assert.deepEqual(
+      answers.map(({ topics }) => topics[0]?.partitions[0]?.error),
+      [KAFKA_ERROR.notCoordinator, 0],
+    )
+    assert.deepEqual([await committed(two), await committed(two, 'other')], [2, 3])
+  })
+
+  it('are not overwritten by an earlier commit whose outcome was unknown and that arrives late', async () => {
+    const world = await GroupWorld.create()
+    const { kv } = world.meta.service
+    const late: Parameters<KvClient['transaction']>[] = []
+    let isCutOff = false
+    const slow = tapped(world, async (...call) => {
+      if (!isCutOff) return await kv.transaction(...call)
+      late.push(call)
+      throw new PlatformError(ERROR_CODES.outcomeUnknown, 'no answer')
+    })
+    const one = await world.node(1, [], slow)
+    await commit(one, 1)
+    isCutOff = true
+    assert.equal(await commit(one, 2), KAFKA_ERROR.notCoordinator)
+    isCutOff = false
+    assert.equal(await committed(one), 1)
+    assert.equal(await commit(one, 3), 0)
+    for (const call of late) await kv.transaction(...call)
+    assert.equal(await committed(await world.node(2)), 3)
+  })
+
+  it('are acknowledged when only the answer of the store was lost', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    await commit(one, 1)
+    world.meta.metadata.answer = new PlatformError(ERROR_CODES.outcomeUnknown, 'the leader has changed')
+    assert.equal(await commit(one, 2), 0)
+  })
+
+  it('of many partitions with the largest metadata are stored, read and deleted', async () => {
+    const world = await GroupWorld.create()
+    world.topics.create('wide', 1000)
+    const partitions = Array.from({ length: 1000 }, (_, index) => ({ index, offset: index, metadata: 'm'.repeat(4096) }))
+    await (await world.node(1)).call(OFFSET_COMMIT, { ...OUTSIDER, topics: [{ name: 'wide', partitions }] })
+    const two = await world.node(2)
+    const { groups } = await two.call(OFFSET_FETCH, {
+      groups: [
+        { groupId: 'g', topics: null },
+        { groupId: 'none', topics: null },
+      ],
+    })
+    assert.deepEqual(
+      groups.map(({ error, topics }) => [error, topics[0]?.partitions.at(-1)?.offset]),
+      [
+        [0, 999],
+        [0, undefined],
+      ],
+    )
+    const { results } = await two.call(DELETE_GROUPS, { groupIds: ['g', 'none'] })
+    assert.deepEqual([results.map(({ error }) => error), await world.storedKeys()], [[0, KAFKA_ERROR.groupIdNotFound], 0])
+  })
+
+  it('go with their topic', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    await commit(one, 5)
+    world.topics.create('t', 4)
+    assert.deepEqual([await committed(one), await world.storedKeys()], [-1, 1])
+  })
+
+  it('expire seven days after the last member has left, or when no member reads their topic', async () => {
+    const world = await GroupWorld.create()
+    world.topics.create('unread', 1)
+    const one = await world.node(1, ['kafka.consumer_session_timeout=1h'])
+    const sender = { ...OUTSIDER, memberId: 'm', generation: (await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).epoch }
+    for (const name of ['t', 'unread']) await commit(one, 5, sender, name)
+    let daysMs = 0
+    world.clock.realtime = () => world.clock.nowMs + daysMs
+    const afterDays = async (days: number): Promise<readonly unknown[]> => {
+      daysMs += days * DAY_MS
+      await world.pass(60_000)
+      return [await committed(one), await committed(one, 'g', 'unread')]
+    }
+    assert.deepEqual(await afterDays(6), [5, 5])
+    assert.deepEqual(await afterDays(2), [5, -1])
+    await one.call(CONSUMER_GROUP_HEARTBEAT, { ...CONSUMER, epoch: -1 })
+    assert.deepEqual(await afterDays(6), [5, -1])
+    assert.deepEqual(await afterDays(2), [-1, -1])
+    await afterDays(1)
+    assert.equal(await world.storedKeys(), 0)
+  })
+
+  it('cannot be deleted while a member reads their topic', async () => {
+    const world = await GroupWorld.create()
+    world.topics.create('unread', 1)
+    const one = await world.node(1)
+    const sender = await member(one)
+    for (const name of ['t', 'unread']) await commit(one, 5, sender, name)
+    const topics = ['t', 'unread', 'none'].map((name) => ({ name, partitions: [{ index: 0 }] }))
+    const errors = (await one.call(OFFSET_DELETE, { groupId: 'g', topics })).topics.map(({ partitions }) => partitions[0]?.error)
+    assert.deepEqual(errors, [KAFKA_ERROR.groupSubscribedToTopic, 0, KAFKA_ERROR.unknownTopicOrPartition])
+    assert.deepEqual([await committed(one), await committed(one, 'g', 'unread')], [5, -1])
+    assert.equal((await one.call(DELETE_GROUPS, { groupIds: ['g'] })).results[0]?.error, KAFKA_ERROR.nonEmptyGroup)
+  })
+})
+
+describe('requests about groups', () => {
+  it('are refused beyond the limits', async () => {
+    const world = await GroupWorld.create()
+    world.topics.create('wide', 300)
+    const one = await world.node(1, ['kafka.groups_max=1', 'kafka.groups_memory_max=1MiB'])
+    assert.equal(await commit(one, 1, OUTSIDER, 't', 'm'.repeat(4097)), KAFKA_ERROR.offsetMetadataTooLarge)
+    assert.equal(await commit(one, 1, { ...OUTSIDER, groupId: 'second' }), KAFKA_ERROR.policyViolation)
+    assert.equal(await commit(one, 1, { ...OUTSIDER, groupId: 'g'.repeat(3000) }), KAFKA_ERROR.invalidGroupId)
+    assert.equal((await one.call(JOIN_GROUP, { ...JOIN, sessionTimeoutMs: 999 })).error, KAFKA_ERROR.invalidSessionTimeout)
+    const partitions = Array.from({ length: 300 }, (_, index) => ({ index, offset: 1, metadata: 'm'.repeat(4096) }))
+    const { topics } = await one.call(OFFSET_COMMIT, { ...OUTSIDER, topics: [{ name: 'wide', partitions }] })
+    assert.deepEqual([topics[0]?.partitions[0]?.error, topics[0]?.partitions[299]?.error], [0, KAFKA_ERROR.invalidCommitOffsetSize])
+    await one.call(DELETE_GROUPS, { groupIds: ['g'] })
+    assert.equal(one.side.coordinator.room, 1 << 20)
+  })
+
+  it('obey the rights to groups and topics', async () => {
+    const world = await GroupWorld.create()
+    world.topics.create('t2', 1)
+    const one = await world.node(1)
+    await commit(one, 1)
+    one.denied.add('t')
+    assert.equal(await commit(one, 2), KAFKA_ERROR.topicAuthorizationFailed)
+    assert.equal(await committed(one), -1)
+    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).error, KAFKA_ERROR.topicAuthorizationFailed)
+    const { assignment } = await one.call(CONSUMER_GROUP_HEARTBEAT, { ...CONSUMER, topicNames: [], regex: 't.*' })
+    assert.deepEqual(
+      assignment?.topics.map(({ topicId }) => world.topics.byId(topicId)?.name),
+      ['t2'],
+    )
+    one.denied.add('g')
+    assert.equal(await committed(one), 'error 30')
+    assert.equal((await one.call(JOIN_GROUP, JOIN)).error, KAFKA_ERROR.groupAuthorizationFailed)
+    assert.equal((await one.call(DELETE_GROUPS, { groupIds: ['g'] })).results[0]?.error, KAFKA_ERROR.groupAuthorizationFailed)
+    assert.equal(await listed(one), '')
+  })
+
+  it('change the protocol of a group only while it is empty, and its offsets stay', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    const sender = await member(one)
+    await commit(one, 5, sender)
+    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).error, KAFKA_ERROR.groupIdNotFound)
+    await one.call(LEAVE_GROUP, { groupId: 'g', members: [{ memberId: sender.memberId, instanceId: null }] })
+    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).error, 0)
+    const two = await world.node(2)
+    assert.equal((await two.call(JOIN_GROUP, JOIN)).error, KAFKA_ERROR.inconsistentGroupProtocol)
+    assert.equal(await committed(two), 5)
+    const [modern] = (await two.call(CONSUMER_GROUP_DESCRIBE, { groupIds: ['g'] })).groups
+    assert.deepEqual(
+      [modern?.state, modern?.assignor, modern?.members[0]?.target.topics[0]?.partitions],
+      ['Stable', 'uniform', [0, 1, 2, 3]],
+    )
+    const [classic, none] = (await two.call(DESCRIBE_GROUPS, { groupIds: ['g', 'none'] })).groups
+    assert.deepEqual(decodeAssignment(classic?.members[0]?.assignment ?? Buffer.alloc(0)), [{ name: 't', partitions: [0, 1, 2, 3] }])
+    assert.equal(none?.state, 'Dead')
+  })
+
+  it('match a regular expression against whole names, also of topics that come later', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    const join = { ...CONSUMER, topicNames: null, regex: 'a|b.' }
+    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, { ...join, regex: 'a)(b' })).error, KAFKA_ERROR.invalidRegularExpression)
+    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, { ...join, assignor: 'other' })).error, KAFKA_ERROR.unsupportedAssignor)
+    const { epoch } = await one.call(CONSUMER_GROUP_HEARTBEAT, join)
+    for (const name of ['ab', 'b1', 'b12']) world.topics.create(name, 1)
+    const { assignment } = await one.call(CONSUMER_GROUP_HEARTBEAT, { groupId: 'g', memberId: 'm', epoch })
+    assert.deepEqual(
+      assignment?.topics.map(({ topicId }) => world.topics.byId(topicId)?.name),
+      ['b1'],
+    )
+  })
+})
+
+describe('an operator', () => {
+  const ends = { of: async () => ({ first: 10, end: 100 }), catchUp: async () => {} }
+
+  it('sees who reads what and how far behind, and resets the offsets once the members have left', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    const groups = new OwnGroups(one.side, { ends, search: { firstSince: async () => undefined } })
+    const sender = await member(one)
+    await commit(one, 40, sender)
+    const { lag, offsets } = await world.settle(groups.describe('g'))
+    assert.deepEqual(
+      [lag, offsets.map((row) => [row.partition, row.lag, row.memberId])],
+      [
+        60,
+        [
+          [0, 60, sender.memberId],
+          [1, undefined, sender.memberId],
+        ],
+      ],
+    )
+    await assert.rejects(world.settle(groups.resetOffsets('g', { to: 'earliest' })), { code: ERROR_CODES.conflict })
+    await one.call(LEAVE_GROUP, sender, 0)
+    await assert.rejects(world.settle(groups.resetOffsets('g', { topic: 't', partitions: [4], to: 'latest' })), {
+      code: ERROR_CODES.notFound,
+    })
+    await world.settle(groups.resetOffsets('g', { to: 'earliest' }))
+    assert.equal(await committed(one), 10)
+    await world.settle(groups.delete('g'))
+    await assert.rejects(world.settle(groups.describe('g')), { code: ERROR_CODES.notFound })
+  })
+
+  it('finds the lag of a group in the metrics, until the group is gone', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    await new GroupMetrics(
+      { clock: world.clock, metrics: one.metrics },
+      one.side.coordinator,
+      () => new LagSurvey(world.topics, ends),
+    ).start()
+    const lag = (): number => one.metrics.value('robustmq_kafka_group_lag', { group: 'g', topic: 't' })
+    await commit(one, 3)
+    await world.pass(5000)
+    assert.equal(lag(), 90)
+    await one.call(DELETE_GROUPS, { groupIds: ['g'] })
+    await world.pass(5000)
+    assert.equal(lag(), 0)
+  })
+})

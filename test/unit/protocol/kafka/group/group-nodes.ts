@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+// Coordinators in one process, on one key-value store, with a clock that a test moves.
+import assert from 'node:assert/strict'
+import { must } from '#base/assert'
+import { loadConfig } from '#base/config/load'
+import type { KvClient } from '#contract/client/kv-client'
+import type { Brokers } from '../../../../../src/protocol/kafka/cluster/brokers.ts'
+import type { Api } from '../../../../../src/protocol/kafka/codec/api.ts'
+import type { ReadShape, Shape, WrittenShape } from '../../../../../src/protocol/kafka/codec/field.ts'
+import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
+import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.ts'
+import { groupServices } from '../../../../../src/protocol/kafka/group/compose-groups.ts'
+import { Coordinator } from '../../../../../src/protocol/kafka/group/coordinator.ts'
+import type { GroupSide } from '../../../../../src/protocol/kafka/group/service/group-side.ts'
+import type { Caller, Service } from '../../../../../src/protocol/kafka/service.ts'
+import type { KafkaTopic, KafkaTopics } from '../../../../../src/protocol/kafka/topic/topic.ts'
+import { SimMetrics } from '../../../../sim/metrics.ts'
+import { SimRandom } from '../../../../sim/random.ts'
+import { HandClock } from '../../../hand-clock.ts'
+import { createMetaNode, type MetaNode, NOW_MS } from '../../../meta/meta-node.ts'
+
+export class FakeTopics implements KafkaTopics {
+  readonly #topics = new Map<string, KafkaTopic>()
+  readonly #followers: ((removed: readonly KafkaTopic[]) => void)[] = []
+  #count = 0
+
+  /** Replaces a topic of the same name. */
+  create(name: string, partitionCount: number): void {
+    const before = this.#topics.get(name)
+    const rules = { batchBytesMax: 1024, isCompacted: false, hasAppendTime: false }
+    this.#topics.set(name, { name, id: String(++this.#count).padStart(32, '0'), partitionCount, filter: undefined, rules })
+    for (const follower of this.#followers) follower(before === undefined ? [] : [before])
+  }
+
+  byName = (name: string): KafkaTopic | undefined => this.#topics.get(name)
+  byId = (id: string): KafkaTopic | undefined => this.all().find((topic) => topic.id === id)
+  all = (): readonly KafkaTopic[] => [...this.#topics.values()]
+  upToDate = async (): Promise<void> => {}
+  follow = (changed: (removed: readonly KafkaTopic[]) => void): void => void this.#followers.push(changed)
+  logOf = (): undefined => undefined
+  createLog = (): never => assert.fail('groups create no logs')
+}
+
+export class GroupWorld {
+  readonly clock = new HandClock(NOW_MS)
+  readonly topics = new FakeTopics()
+  readonly meta: MetaNode
+
+  private constructor(meta: MetaNode) {
+    this.meta = meta
+    this.topics.create('t', 4)
+  }
+
+  static async create(): Promise<GroupWorld> {
+    return new GroupWorld(await createMetaNode())
+  }
+
+  /** Each node believes that it is the coordinator of all groups, until it is told otherwise. */
+  async node(id: number, settings: readonly string[] = [], kv: KvClient = this.meta.service.kv): Promise<GroupNode> {
+    const node = new GroupNode(this, id, settings, kv)
+    await node.side.coordinator.start()
+    return node
+  }
+
+  /** Lets milliseconds pass, one by one, until the promise has settled. */
+  async settle<T>(promise: Promise<T>): Promise<T> {
+    let isSettled = false
+    const done = (): void => {
+      isSettled = true
+    }
+    promise.then(done, done)
+    for (let left = 5000; !isSettled; left--) {
+      assert.ok(left > 0, 'the request is answered')
+      await this.#turn()
+    }
+    return await promise
+  }
+
+  /** Time leaps, and what that has set going gets turns to end. */
+  async pass(ms: number): Promise<void> {
+    this.clock.pass(ms)
+    for (let turn = 0; turn < 100; turn++) await this.#turn()
+  }
+
+  async storedKeys(): Promise<number> {
+    return (await this.meta.service.kv.range({ gte: Buffer.from('kafka/'), lt: Buffer.from('kafka0'), keysOnly: true })).items.length
+  }
+
+  async #turn(): Promise<void> {
+    await new Promise((resolve) => setImmediate(resolve))
+    this.clock.endTurn()
+    this.clock.pass(1)
+  }
+}
+
+export class GroupNode {
+  readonly side: GroupSide
+  readonly metrics = new SimMetrics()
+  /** Names of topics and groups that the client may not use. */
+  readonly denied = new Set<string>()
+  readonly #world: GroupWorld
+  readonly #services: readonly Service[]
+  readonly #followers: (() => void)[] = []
+  readonly #caller: Caller
+  #picked: number
+
+  constructor(world: GroupWorld, self: number, settings: readonly string[], kv: KvClient) {
+    this.#world = world
+    this.#picked = self
+    const loaded = loadConfig({ settings: ['kafka.initial_rebalance_delay=0s', ...settings] })
+    assert.ok(loaded.kind === 'loaded')
+    const logger = { log: () => {}, scope: () => logger }
+    const ports = {
+      clock: world.clock,
+      logger,
+      metrics: this.metrics,
+      random: new SimRandom(self),
+      crash: (error: Error) => assert.fail(error),
+    }
+    const brokers: Brokers = {
+      self,
+      clusterId: 'c',
+      live: [self],
+      addressesFor: () => [{ nodeId: this.#picked, host: 'h', port: 1 }],
+      pick: () => this.#picked,
+      follow: (changed) => void this.#followers.push(changed),
+    }
+    const context = { ports, config: () => loaded.config, kv, standing: undefined }
+    const coordinator = new Coordinator(context, brokers, world.topics, this.metrics.counter('rebalances', ''))
+    this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
+    this.#services = groupServices(this.side)
+    const may = (name: string): boolean => !this.denied.has(name)
+    const rights = { sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
+    const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }
+    this.#caller = { ...connection, rights, whenClosed: () => () => {}, close: () => {}, refused: () => {} }
+  }
+
+  pick(node: number): void {
+    this.#picked = node
+    for (const follower of this.#followers) follower()
+  }
+
+  /** Time stands still: see `GroupWorld.settle`. */
+  async send<Request extends Shape, Response extends Shape>(
+    api: Api<Request, Response>,
+    request: NoInfer<WrittenShape<Request>>,
+    version = api.versions[1],
+  ): Promise<ReadShape<Response>> {
+    const through = <Read, Written>(
+      field: { read(reader: WireReader): Read; write(writer: WireWriter, value: Written): void },
+      value: Written,
+    ): Read => {
+      const format = { version, isFlexible: version >= (api.flexibleFrom ?? Number.POSITIVE_INFINITY) }
+      const writer = Object.assign(new WireWriter(), format)
+      field.write(writer, value)
+      return field.read(Object.assign(new WireReader(Buffer.concat(writer.finish())), format))
+    }
+    const service = must(
+      this.#services.find((one) => one.api.key === api.key),
+      'the request is served',
+    )
+    const answer = await service.answer(through(api.request, request), { caller: this.#caller, version, clientId: 'client' })
+    return through(api.response, answer as WrittenShape<Response>)
+  }
+
+  call<Request extends Shape, Response extends Shape>(
+    api: Api<Request, Response>,
+    request: NoInfer<WrittenShape<Request>>,
+    version = api.versions[1],
+  ): Promise<ReadShape<Response>> {
+    return this.#world.settle(this.send(api, request, version))
+  }
+}
