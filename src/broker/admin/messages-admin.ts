@@ -32,6 +32,7 @@ const PROPERTIES = z
 const MESSAGE = z
   .object({
     topic: z.string(),
+    partition: z.number().int().optional().describe('In a Kafka topic, where each partition has offsets of its own.'),
     offset: z.number().int().describe('Rises within a topic, with gaps. `replay-from` takes it.'),
     storedAt: TIME,
     expiresAt: TIME.optional(),
@@ -122,9 +123,11 @@ function startOf(from: 'newest' | 'earliest' | number | { readonly timeMs: numbe
 
 const bytesOf = (base64: string | undefined): Buffer | undefined => (base64 === undefined ? undefined : Buffer.from(base64, 'base64'))
 
-function shownOf({ topic, offset, storedMs, expiryMs, qos, retain, payload, properties }: StoredMessage, form: PayloadForm) {
+function shownOf(message: StoredMessage, form: PayloadForm) {
+  const { topic, partition, offset, storedMs, expiryMs, qos, retain, payload, properties } = message
   return {
     topic,
+    ...(partition !== undefined && { partition }),
     offset,
     storedAt: formatRfc3339(storedMs),
     ...(expiryMs !== 0 && { expiresAt: formatRfc3339(expiryMs) }),

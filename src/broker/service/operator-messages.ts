@@ -132,11 +132,13 @@ export class OperatorMessages implements MessageClient {
   #messagesOf(log: LogId, batch: RecordBatch): readonly StoredMessage[] {
     const cursor = new RecordCursor()
     const messages: StoredMessage[] = []
+    const partition = this.#store.describe(log)?.partition
     cursor.reset(batch)
     while (cursor.next()) {
       messages.push({
         topic: batch.topics[cursor.topic] as string,
         log,
+        ...(partition && { partition: partition.index }),
         offset: cursor.position,
         storedMs: batch.appendTimeMs,
         expiryMs: cursor.expiryMs,

@@ -11,6 +11,7 @@ import {
 } from './client-commands.ts'
 import { type Command, command, operand } from './command.ts'
 import { CONNECTOR_COMMANDS } from './connector-commands.ts'
+import { KAFKA_COMMANDS } from './kafka-commands.ts'
 import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './node-commands.ts'
 import { SCHEMA_COMMANDS } from './schema-commands.ts'
 
@@ -36,6 +37,7 @@ export const COMMANDS: readonly Command[] = [
   ...MESSAGE_COMMANDS,
   ...STORAGE_COMMANDS,
   ...TRAFFIC_COMMANDS,
+  ...KAFKA_COMMANDS,
   ...SCHEMA_COMMANDS,
   ...CONNECTOR_COMMANDS,
   ...NODE_COMMANDS,

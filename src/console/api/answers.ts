@@ -203,6 +203,7 @@ export interface Payload {
 
 export interface Message extends Payload {
   readonly topic: string
+  readonly partition?: number
   readonly offset: number
   readonly storedAt: string
   readonly expiresAt?: string

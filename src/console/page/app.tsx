@@ -17,6 +17,10 @@ import { ConfigurationPage } from './cluster/configuration.tsx'
 import { ConnectorsPage } from './connector/connectors.tsx'
 import { DeadLettersPage } from './connector/dead-letters.tsx'
 import { Frame } from './frame.tsx'
+import { KafkaGroupPage } from './kafka/kafka-group.tsx'
+import { KafkaGroupsPage } from './kafka/kafka-groups.tsx'
+import { KafkaTopicPage } from './kafka/kafka-topic.tsx'
+import { KafkaTopicsPage } from './kafka/kafka-topics.tsx'
 import { LoginDialog, LoginPage } from './login.tsx'
 import { DelayedPage } from './message/delayed.tsx'
 import { RetainedPage } from './message/retained.tsx'
@@ -44,6 +48,8 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['delayed', ['Delayed messages', DelayedPage]],
   ['schemas', ['Schemas', SchemasPage]],
   ['connectors', ['Connectors', ConnectorsPage]],
+  ['kafka-topics', ['Kafka topics', KafkaTopicsPage]],
+  ['kafka-groups', ['Consumer groups', KafkaGroupsPage]],
   ['events', ['Events', EventsPage]],
   ['trace', ['Trace', TracePage]],
   ['mqtt-client', ['MQTT client', MqttClientPage]],
@@ -56,6 +62,8 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
 const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name: string }>> = new Map([
   ['clients', ClientPage],
   ['topics', TopicPage],
+  ['kafka-topics', KafkaTopicPage],
+  ['kafka-groups', KafkaGroupPage],
   ['schemas', SchemaPage],
   ['connectors', DeadLettersPage],
 ])

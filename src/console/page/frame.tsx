@@ -33,6 +33,13 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
     ],
   ],
   [
+    'Kafka',
+    [
+      ['kafka-topics', 'Kafka topics'],
+      ['kafka-groups', 'Consumer groups'],
+    ],
+  ],
+  [
     'Now',
     [
       ['events', 'Events'],

@@ -22,6 +22,8 @@ export const Title = ({ text, note, children }: TitleProps) => (
 
 interface TabsProps {
   readonly section: string
+  /** On a page about one thing: its name. */
+  readonly name?: string
   readonly place: URLSearchParams
   readonly tabs: readonly (readonly [name: string, text: string])[]
 }
@@ -29,12 +31,12 @@ interface TabsProps {
 /** The part of a section that the address names; the first goes without saying. */
 export const tabIn = (place: URLSearchParams, tabs: TabsProps['tabs']): string => place.get('show') ?? tabs[0]?.[0] ?? ''
 
-export const Tabs = ({ section, place, tabs }: TabsProps) => (
+export const Tabs = ({ section, name: thing, place, tabs }: TabsProps) => (
   <nav class="tabs" aria-label="Parts">
     {tabs.map(([name, text], at) => (
       <a
         key={name}
-        href={linkTo([section], new URLSearchParams(at === 0 ? {} : { show: name }))}
+        href={linkTo(thing === undefined ? [section] : [section, thing], new URLSearchParams(at === 0 ? {} : { show: name }))}
         aria-current={name === tabIn(place, tabs) ? 'page' : undefined}
       >
         {text}

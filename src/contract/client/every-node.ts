@@ -26,6 +26,7 @@ export const NODE_PARTS = Object.freeze([
   'connectors',
   'kafkaBrokers',
   'kafkaGroups',
+  'kafkaPartitions',
 ] as const)
 export type NodePart = (typeof NODE_PARTS)[number]
 

@@ -24,6 +24,8 @@ export interface NewMessage {
 export interface StoredMessage {
   readonly topic: string
   readonly log: number
+  /** In a topic that has partitions. */
+  readonly partition?: number
   /** Rises within a topic, with gaps. */
   readonly offset: number
   readonly storedMs: number

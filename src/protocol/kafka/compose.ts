@@ -4,6 +4,8 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { ApiRoute } from '#contract/http/route'
+import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
+import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { LiveBrokers } from './cluster/live-brokers.ts'
 import { composeRecords } from './compose-records.ts'
 import { KafkaListener } from './connection/kafka-listener.ts'
@@ -43,7 +45,7 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
 
   return {
     components: [settings, topics, brokers, ...groups.components, new KafkaListener(context, brokers, services)],
-    routes: [],
+    routes: [...kafkaTopicRoutes(topicSide), ...kafkaGroupRoutes(groups.directory)],
     setTopics: (rows) => topics.setMqttTopics(rows),
   }
 }

@@ -13,6 +13,8 @@ export interface Rights {
   mayWrite(topic: string): boolean
   /** To change the settings or partitions of a topic, to remove its records or itself. `filter` as in `mayRead`. */
   mayManage(topic: string, filter?: string): boolean
+  /** What `mayRead` and `mayWrite` would answer, for a client that asks what it may do. Nothing is logged. */
+  grants(topic: string, filter?: string): { readonly read: boolean; readonly write: boolean }
   /** Whether it may know that there is such a consumer group. Nothing is logged. */
   seesGroup(group: string): boolean
   mayUseGroup(group: string): boolean

@@ -52,6 +52,8 @@ export class FakeGroup implements Proposer {
     if (this.held) return
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined
+      // Proposed between the end of the run and now.
+      if (this.#queue.length > 0) this.#pump()
     })
   }
 

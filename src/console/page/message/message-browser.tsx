@@ -18,10 +18,10 @@ interface BrowserProps {
 
 const PAGE_SIZE = 50
 
-export function MessageBrowser({ api, topic, place: { query } }: BrowserProps) {
+export function MessageBrowser({ api, topic, place: { path: here, query } }: BrowserProps) {
   const [start, form] = [query.get('from') ?? 'newest', query.get('payload') ?? 'auto']
   const isLive = start === 'newest'
-  const [chosen, setChosen] = useState<number>()
+  const [chosen, setChosen] = useState<string>()
   /** Cursors behind the pages that were turned. */
   const [behind, setBehind] = useState<readonly string[]>([])
   useEffect(() => setBehind([]), [start])
@@ -30,7 +30,7 @@ export function MessageBrowser({ api, topic, place: { query } }: BrowserProps) {
   const page = usePolled(path, isLive ? 2000 : 10_000, () => api.get<MessagePage>(path))
   const messages = isLive ? (page.value?.data.toReversed() ?? []) : (page.value?.data ?? [])
   const change = (values: Readonly<Record<string, string>>): void =>
-    replacePlace(linkTo(['topics', topic], new URLSearchParams({ ...Object.fromEntries(query), ...values })))
+    replacePlace(linkTo(here, new URLSearchParams({ ...Object.fromEntries(query), ...values })))
 
   return (
     <>
@@ -49,10 +49,11 @@ export function MessageBrowser({ api, topic, place: { query } }: BrowserProps) {
         <ul class="panel messages" aria-label="Messages">
           {messages.map((message) => (
             <MessageRow
-              key={message.offset}
+              key={keyOf(message)}
               message={message}
-              isOpen={chosen === message.offset}
-              onToggle={() => setChosen(chosen === message.offset ? undefined : message.offset)}
+              origin={originOf(message, topic)}
+              isOpen={chosen === keyOf(message)}
+              onToggle={() => setChosen(chosen === keyOf(message) ? undefined : keyOf(message))}
             />
           ))}
         </ul>
@@ -81,6 +82,13 @@ export function MessageBrowser({ api, topic, place: { query } }: BrowserProps) {
     </>
   )
 }
+
+/** Each partition of a Kafka topic counts its offsets by itself. */
+const keyOf = ({ topic, partition, offset }: Message): string => `${offset} ${partition} ${topic}`
+
+/** `asked`: a topic or a filter. */
+const originOf = ({ topic, partition, qos }: Message, asked: string): string =>
+  topic !== asked ? topic : partition === undefined ? `QoS ${qos}` : `partition ${partition}`
 
 const STARTS = [
   ['newest', 'The last ones'],
@@ -141,17 +149,18 @@ function localTime(time: string): string {
 
 interface MessageRowProps {
   readonly message: Message
+  readonly origin: string
   readonly isOpen: boolean
   readonly onToggle: () => void
 }
 
-const MessageRow = ({ message, isOpen, onToggle }: MessageRowProps) => (
+const MessageRow = ({ message, origin, isOpen, onToggle }: MessageRowProps) => (
   <li>
     <button type="button" class="row" aria-expanded={isOpen} onClick={onToggle}>
       <span class="muted number">{formatCount(message.offset)}</span>
       <span class="muted">{formatTime(message.storedAt)}</span>
       <span class="muted">
-        QoS {message.qos}
+        {origin}
         {message.retain && ', retained'}
       </span>
       <PayloadLine of={message} />

@@ -19,6 +19,7 @@ export const NO_RIGHTS: Rights = Object.freeze({
   mayRead: () => false,
   mayWrite: () => false,
   mayManage: () => false,
+  grants: () => ({ read: false, write: false }),
   seesGroup: () => false,
   mayUseGroup: () => false,
 })
@@ -53,6 +54,10 @@ export class RuleRights implements Rights {
   mayManage(topic: string, filter?: string): boolean {
     const may = this.#reads(filter ?? topic) && this.#writes(topic)
     return may || this.#deny('publish', 'both read and write the topic, which it needs to manage it', { topic, filter })
+  }
+
+  grants(topic: string, filter?: string): { readonly read: boolean; readonly write: boolean } {
+    return { read: this.#reads(filter ?? topic), write: filter === undefined && this.#writes(topic) }
   }
 
   /** The id is one level, whatever its characters, so that a rule about '$kafka/group/+' is about all groups. */

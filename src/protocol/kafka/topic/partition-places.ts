@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which broker clients are sent to for a partition, and which nodes have it. Any broker can serve any partition: the leader of its log does so with one hop less (D-823).
+import type { PartitionClient } from '#contract/client/partition-client'
 import type { Brokers } from '../cluster/brokers.ts'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopics } from './topic.ts'
@@ -13,16 +14,14 @@ export interface PartitionPlace {
   readonly offline: readonly number[]
 }
 
+type PlaceContext = Pick<KafkaContext, 'config'> & { readonly partitions: Pick<PartitionClient, 'placeOf'> }
+
 export class PartitionPlaces {
-  readonly #context: Pick<KafkaContext, 'config' | 'partitions'>
+  readonly #context: PlaceContext
   readonly #topics: Pick<KafkaTopics, 'logOf'>
   readonly #brokers: Pick<Brokers, 'live' | 'pick'>
 
-  constructor(
-    context: Pick<KafkaContext, 'config' | 'partitions'>,
-    topics: Pick<KafkaTopics, 'logOf'>,
-    brokers: Pick<Brokers, 'live' | 'pick'>,
-  ) {
+  constructor(context: PlaceContext, topics: Pick<KafkaTopics, 'logOf'>, brokers: Pick<Brokers, 'live' | 'pick'>) {
     this.#context = context
     this.#topics = topics
     this.#brokers = brokers
@@ -48,7 +47,7 @@ export class PartitionPlaces {
     // Tools take the first replica for the preferred leader.
     const replicas = [...place.replicas].sort((a, b) => Number(b === leader) - Number(a === leader) || a - b)
     // Where storage has nodes of its own, the list of brokers says nothing about them.
-    const areBrokers = logLeader === undefined || live.includes(logLeader)
+    const areBrokers = replicas.some((node) => live.includes(node))
     const offline = areBrokers ? replicas.filter((node) => !live.includes(node)) : []
     return { leader, replicas, inSync: replicas.filter((node) => !offline.includes(node)), offline }
   }

@@ -24,7 +24,7 @@ export const GROUP_OPERATIONS = READ | DELETE | DESCRIBE
 
 /** Of a topic that the client sees. */
 export function topicOperations(rights: Rights, { name, filter }: KafkaTopic): number {
-  const seeing = DESCRIBE | DESCRIBE_CONFIGS | (rights.mayRead(name, filter) ? READ : 0)
-  if (filter !== undefined) return seeing
-  return seeing | (rights.mayWrite(name) ? WRITE | CREATE : 0) | (rights.mayManage(name) ? DELETE | ALTER | ALTER_CONFIGS : 0)
+  const { read, write } = rights.grants(name, filter)
+  const managing = read && write ? DELETE | ALTER | ALTER_CONFIGS : 0
+  return DESCRIBE | DESCRIBE_CONFIGS | (read ? READ : 0) | (write ? WRITE | CREATE : 0) | managing
 }

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// Commands about Kafka topics and consumer groups.
+import { type Command, columns, command, operand, option } from './command.ts'
+
+const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
+const GROUP = operand('GROUP', 'path.name', 'Id of the consumer group')
+const OFFSETS = columns(
+  'TOPIC topic',
+  'PARTITION partition number',
+  'OFFSET offset number',
+  'END endOffset number',
+  'LAG lag number',
+  'COMMITTED committedAt ago',
+  'MEMBER memberId',
+)
+const SETTINGS_TEXT = 'Settings by the names that Kafka has for them'
+
+export const KAFKA_COMMANDS: readonly Command[] = [
+  command('kafka-topics list', 'GET /kafka/topics', 'List Kafka topics and views', {
+    shows: 'pages',
+    options: [option('contains TEXT', 'query.contains', 'Only those with this in their name')],
+    columns: columns(
+      'TOPIC name',
+      'PARTITIONS partitions number',
+      'REPLICAS replicas number',
+      'MESSAGES messages number',
+      'SIZE bytes bytes',
+      'VIEW_OF filter',
+      'SETTINGS settings',
+    ),
+  }),
+  command('kafka-topics show', 'GET /kafka/topics/{name}', 'Show a Kafka topic', { operands: [TOPIC] }),
+  command('kafka-topics partitions', 'GET /kafka/topics/{name}/partitions', 'List the partitions of a topic, with leaders and offsets', {
+    operands: [TOPIC],
+    columns: columns(
+      'PARTITION partition number',
+      'LEADER leader number',
+      'REPLICAS replicas',
+      'FIRST firstOffset number',
+      'END endOffset number',
+      'SIZE bytes bytes',
+    ),
+  }),
+  command('kafka-topics settings', 'GET /kafka/topics/{name}/settings', 'List the settings of a topic that have an effect or were set', {
+    operands: [TOPIC],
+    columns: columns('SETTING name', 'VALUE value', 'SET isSet flag', 'EFFECT effect'),
+  }),
+  command('kafka-topics create', 'POST /kafka/topics', 'Create a topic: kafka-topics create orders retention.ms=86400000 --partitions 3', {
+    operands: [
+      { ...TOPIC, to: 'body.name' },
+      { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true },
+    ],
+    options: [
+      option('partitions NUMBER', 'body.partitions', 'Partitions (default kafka.default_partitions)', 'number'),
+      option('replicas NUMBER', 'body.replicas', '1, 3 or 5 (default engine.default_replicas)', 'number'),
+    ],
+  }),
+  command('kafka-topics set', 'PATCH /kafka/topics/{name}', 'Change settings of a topic: kafka-topics set orders cleanup.policy=compact', {
+    operands: [TOPIC, operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table')],
+  }),
+  command('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Give settings of a topic their usual values again', {
+    operands: [TOPIC, operand('KEY...', 'body.settings', SETTINGS_TEXT, 'absent')],
+  }),
+  command('kafka-topics grow', 'PATCH /kafka/topics/{name}', 'Add partitions to a topic; keys then go to other partitions than before', {
+    operands: [TOPIC, operand('PARTITIONS', 'body.partitions', 'How many there are to be', 'number')],
+  }),
+  command('kafka-topics delete', 'DELETE /kafka/topics/{name}', 'Delete a topic with all its messages', {
+    operands: [TOPIC],
+    done: 'the topic {name} is deleted',
+  }),
+  command('kafka-groups list', 'GET /kafka/groups', 'List consumer groups, with how far they are behind', {
+    shows: 'pages',
+    options: [option('topic TOPIC', 'query.topic', 'Only those with offsets in this topic')],
+    columns: columns(
+      'GROUP name',
+      'STATE state',
+      'MEMBERS memberCount number',
+      'LAG lag number',
+      'NODE coordinator number',
+      'TOPICS topics',
+    ),
+  }),
+  command('kafka-groups show', 'GET /kafka/groups/{name}', 'Show a consumer group and its members', { operands: [GROUP] }),
+  command('kafka-groups offsets', 'GET /kafka/groups/{name}/offsets', 'List the offsets of a group, with the lag in each partition', {
+    operands: [GROUP],
+    columns: OFFSETS,
+  }),
+  command('kafka-groups reset', 'POST /kafka/groups/{name}/reset', 'Set the offsets of a group without members', {
+    operands: [GROUP, operand('TO', 'body.to', 'earliest, latest, an offset, or a time as 2026-01-31T09:30:00Z')],
+    options: [
+      option('topic TOPIC', 'body.topic', 'Only in this topic; a group that is not there is created'),
+      option('partition NUMBER', 'body.partitions', 'Only in this partition of the topic; may be repeated', 'numbers'),
+    ],
+    columns: OFFSETS,
+  }),
+  command('kafka-groups delete', 'DELETE /kafka/groups/{name}', 'Delete a group without members, and its offsets', {
+    operands: [GROUP],
+    done: 'the group {name} is deleted',
+  }),
+]

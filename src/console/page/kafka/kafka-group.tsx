@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// One consumer group: how far it is in each partition, and its members.
+import { useState } from 'preact/hooks'
+import { segmentOf } from '../../api/admin-api.ts'
+import type { PageAnswer } from '../../api/answers.ts'
+import type { KafkaGroup, KafkaGroupOffset, KafkaMember } from '../../api/kafka-answers.ts'
+import { usePolled } from '../../api/polled.ts'
+import { useActing } from '../../part/act.ts'
+import { ConfirmedButton } from '../../part/confirmed-button.tsx'
+import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
+import { Failure } from '../../part/failure.tsx'
+import { formatCount, formatSince } from '../../part/format.ts'
+import { type Column, Table } from '../../part/table.tsx'
+import { Outcome, Title } from '../../part/title.tsx'
+import { may, type PageProps } from '../page.ts'
+import { linkTo } from '../route.ts'
+import { STATE_WORDS } from './kafka-groups.tsx'
+
+const EVERY_MS = 3_000
+
+const MEMBER_COLUMNS: readonly Column<KafkaMember>[] = [
+  { title: 'Client', show: ({ clientId, instanceId, memberId }) => <span title={memberId}>{instanceId ?? clientId}</span> },
+  { title: 'Address', show: ({ address }) => address },
+  {
+    title: 'Partitions',
+    kind: 'text',
+    show: ({ assignment }) => assignment.map(({ topic, partitions }) => `${topic}: ${partitions.join(', ')}`).join('; '),
+  },
+]
+
+const OFFSET_COLUMNS: readonly Column<KafkaGroupOffset>[] = [
+  { title: 'Topic', kind: 'name', show: ({ topic }) => <a href={linkTo(['kafka-topics', topic])}>{topic}</a> },
+  { title: 'Partition', kind: 'number', show: ({ partition }) => partition },
+  {
+    title: 'Committed',
+    isWide: true,
+    show: ({ committedAt }) => (committedAt === undefined ? 'never' : `${formatSince(committedAt)} ago`),
+  },
+  { title: 'Offset', kind: 'number', isWide: true, show: ({ offset }) => offset !== undefined && formatCount(offset) },
+  { title: 'End offset', kind: 'number', isWide: true, show: ({ endOffset }) => formatCount(endOffset) },
+  { title: 'Lag', kind: 'number', show: ({ lag }) => lag !== undefined && <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
+]
+
+export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name: string }) {
+  const path = `/kafka/groups/${segmentOf(name)}`
+  const polled = usePolled(`kafka group ${name}`, EVERY_MS, async () => {
+    const [group, offsets] = await Promise.all([api.find<KafkaGroup>(path), api.find<PageAnswer<KafkaGroupOffset>>(`${path}/offsets`)])
+    return group === undefined || offsets === undefined ? null : { ...group, offsets: offsets.data }
+  })
+  const acting = useActing(() => polled.askNow())
+  const group = polled.value
+  const reset = (fields: FormData): Promise<void> =>
+    acting.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: targetIn(fields) }), 'The offsets are set.')
+  return (
+    <>
+      <p class="way">
+        <a href={linkTo(['kafka-groups'])}>Consumer groups</a>
+      </p>
+      <Title
+        text={name}
+        note={group && `${STATE_WORDS[group.state]}, lag ${formatCount(group.lag)}, coordinated by node ${group.coordinator}`}
+      >
+        {group?.memberCount === 0 && may(role, 'operator') && (
+          <>
+            <DialogForm text="Reset offsets" send="Reset" onSend={reset}>
+              <SelectField
+                name="topic"
+                label="Topic"
+                options={[['', 'All its topics'], ...group.topics.map((one) => [one, one] as const)]}
+              />
+              <TargetFields />
+            </DialogForm>
+            <ConfirmedButton
+              text="Delete"
+              question={`Delete the group ${name}?`}
+              explanation="Its offsets are gone. Consumers that come back begin where their auto.offset.reset says."
+              onConfirmed={() => void acting.act(() => api.remove(path), 'The group is deleted.')}
+            />
+          </>
+        )}
+      </Title>
+      <Outcome of={acting} />
+      <Failure of={polled.failure} />
+      {group === null && <p class="empty">There is no consumer group with this name.</p>}
+      {group?.offsets.length === 0 && <p class="empty">It has no offsets.</p>}
+      {group && group.offsets.length > 0 && (
+        <Table label="Offsets" entries={group.offsets} keyOf={({ topic, partition }) => `${topic} ${partition}`} columns={OFFSET_COLUMNS} />
+      )}
+      {group && group.members.length > 0 && (
+        <>
+          <div class="line">
+            <h2>Members</h2>
+            <span class="muted">Offsets can be reset once all have left.</span>
+          </div>
+          <Table label="Members" entries={group.members} keyOf={({ memberId }) => memberId} columns={MEMBER_COLUMNS} />
+        </>
+      )}
+    </>
+  )
+}
+
+const TARGETS = [
+  ['earliest', 'The first message'],
+  ['latest', 'The end'],
+  ['time', 'A time'],
+  ['offset', 'An offset'],
+] as const
+
+function TargetFields() {
+  const [kind, setKind] = useState('earliest')
+  return (
+    <>
+      <label class="field">
+        <span>Go on from</span>
+        <select name="kind" aria-label="Go on from" value={kind} onChange={({ currentTarget: { value } }) => setKind(value)}>
+          {TARGETS.map(([value, text]) => (
+            <option key={value} value={value}>
+              {text}
+            </option>
+          ))}
+        </select>
+      </label>
+      {kind === 'time' && <Field name="time" label="Time" type="datetime-local" isRequired />}
+      {kind === 'offset' && <Field name="offset" label="Offset" type="number" note="In each partition" isRequired />}
+    </>
+  )
+}
+
+function targetIn(fields: FormData): string | undefined {
+  const time = textIn(fields, 'time')
+  return time === undefined ? (textIn(fields, 'offset') ?? textIn(fields, 'kind')) : new Date(time).toISOString()
+}

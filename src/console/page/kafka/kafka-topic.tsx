@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+// One Kafka topic: its partitions, its settings, its messages.
+import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
+import type { PageAnswer } from '../../api/answers.ts'
+import type { KafkaPartition, KafkaTopic, KafkaTopicSetting } from '../../api/kafka-answers.ts'
+import { usePolled } from '../../api/polled.ts'
+import { type Acting, useActing } from '../../part/act.ts'
+import { ConfirmedButton } from '../../part/confirmed-button.tsx'
+import { DialogForm, Field, LongField } from '../../part/dialog-form.tsx'
+import { Failure } from '../../part/failure.tsx'
+import { formatBytes, formatCount } from '../../part/format.ts'
+import { MissingNodes } from '../../part/missing-nodes.tsx'
+import { type Column, Table } from '../../part/table.tsx'
+import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
+import { MessageBrowser } from '../message/message-browser.tsx'
+import { may, type PageProps } from '../page.ts'
+import { linkTo } from '../route.ts'
+import { KafkaGroupList } from './kafka-groups.tsx'
+import { SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn, settingsText } from './settings-text.ts'
+
+const EVERY_MS = 5_000
+const TABS = [
+  ['partitions', 'Partitions'],
+  ['messages', 'Messages'],
+  ['groups', 'Groups'],
+  ['settings', 'Settings'],
+] as const
+
+const PARTITION_COLUMNS: readonly Column<KafkaPartition>[] = [
+  { title: 'Partition', show: ({ partition }) => partition },
+  {
+    title: 'Leader',
+    show: ({ leader, replicas }) =>
+      leader !== undefined ? (
+        `node ${leader}`
+      ) : replicas.length > 0 ? (
+        <span class="bad">none</span>
+      ) : (
+        <span class="muted">not used yet</span>
+      ),
+  },
+  { title: 'On nodes', isWide: true, show: ({ replicas }) => replicas.join(', ') },
+  { title: 'First offset', kind: 'number', isWide: true, show: ({ firstOffset }) => formatCount(firstOffset) },
+  { title: 'End offset', kind: 'number', show: ({ endOffset }) => formatCount(endOffset) },
+]
+const SIZE_COLUMN: Column<KafkaPartition> = { title: 'Size', kind: 'number', show: ({ bytes = 0 }) => formatBytes(bytes) }
+
+const SETTING_COLUMNS: readonly Column<KafkaTopicSetting>[] = [
+  { title: 'Setting', show: ({ name }) => <code>{name}</code> },
+  { title: 'Value', show: ({ value, isSet }) => (isSet ? <b>{value}</b> : <span class="muted">{value}</span>) },
+  {
+    title: 'Effect',
+    kind: 'text',
+    show: ({ effect }) => effect ?? <span class="muted">None here. It is kept for the tools of Kafka.</span>,
+  },
+]
+
+const pathOf = (name: string): string => `/kafka/topics/${segmentOf(name)}`
+
+export function KafkaTopicPage({ api, role, place, name }: PageProps & { readonly name: string }) {
+  const polled = usePolled(`kafka topic ${name}`, EVERY_MS, async () => (await api.find<KafkaTopic>(pathOf(name))) ?? null)
+  const acting = useActing(() => polled.askNow())
+  const topic = polled.value
+  const isView = topic?.filter !== undefined
+  const tabs = TABS.filter(([tab]) => !isView || tab !== 'settings')
+  const tab = tabIn(place.query, tabs)
+  return (
+    <>
+      <p class="way">
+        <a href={linkTo(['kafka-topics'])}>Kafka topics</a>
+      </p>
+      <Title text={name} note={topic && noteOf(topic)}>
+        {topic && !isView && may(role, 'operator') && <Actions api={api} topic={topic} acting={acting} />}
+      </Title>
+      <Outcome of={acting} />
+      <Failure of={polled.failure} />
+      {topic === null && <p class="empty">There is no Kafka topic with this name.</p>}
+      {topic && (
+        <>
+          <Tabs section="kafka-topics" name={name} place={place.query} tabs={tabs} />
+          {tab === 'partitions' && <Partitions api={api} topic={topic} />}
+          {tab === 'settings' && <Settings api={api} topic={topic} />}
+          {tab === 'groups' && <KafkaGroupList api={api} place={place} topic={name} />}
+          {tab === 'messages' && <MessageBrowser api={api} topic={topic.filter ?? name} place={place} />}
+        </>
+      )}
+    </>
+  )
+}
+
+const noteOf = ({ filter, messages = 0, bytes = 0 }: KafkaTopic): string =>
+  filter === undefined ? `${formatCount(messages)} messages, ${formatBytes(bytes)}` : `A view of ${filter}; its offsets have gaps`
+
+interface TopicProps {
+  readonly api: AdminApi
+  readonly topic: KafkaTopic
+}
+
+function Actions({ api, topic: { name, partitions, settings }, acting }: TopicProps & { readonly acting: Acting }) {
+  const alter = (fields: FormData): Promise<void> => {
+    const unset = Object.fromEntries(Object.keys(settings).map((setting) => [setting, null]))
+    return acting.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings are in force.')
+  }
+  const grow = (fields: FormData): Promise<void> =>
+    acting.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions are added.')
+  return (
+    <>
+      <DialogForm text="Change settings" send="Change" onSend={alter}>
+        <LongField
+          name="settings"
+          label="Settings"
+          rows={6}
+          value={settingsText(settings)}
+          note={SETTINGS_NOTE}
+          placeholder={SETTINGS_EXAMPLE}
+        />
+      </DialogForm>
+      <DialogForm text="Add partitions" send="Add" onSend={grow}>
+        <Field
+          name="partitions"
+          label="Partitions in all"
+          type="number"
+          value={String(partitions + 1)}
+          note="Messages with a key then go to other partitions than before"
+          isRequired
+        />
+      </DialogForm>
+      <ConfirmedButton
+        text="Delete"
+        question={`Delete the topic ${name}?`}
+        explanation="All its messages are gone, and so are the offsets that consumer groups have in it."
+        onConfirmed={() => void acting.act(() => api.remove(pathOf(name)), 'The topic is deleted.')}
+      />
+    </>
+  )
+}
+
+function Partitions({ api, topic: { name, partitions, filter } }: TopicProps) {
+  const path = `${pathOf(name)}/partitions`
+  const { value, failure } = usePolled(`${path} ${partitions}`, EVERY_MS, () => api.get<PageAnswer<KafkaPartition>>(path))
+  const columns = filter === undefined ? [...PARTITION_COLUMNS, SIZE_COLUMN] : PARTITION_COLUMNS
+  return (
+    <>
+      <Failure of={failure} />
+      <MissingNodes nodes={value?.meta.missingNodes} />
+      {value && <Table label="Partitions" entries={value.data} keyOf={({ partition }) => partition} columns={columns} />}
+    </>
+  )
+}
+
+function Settings({ api, topic: { name, settings } }: TopicProps) {
+  const path = `${pathOf(name)}/settings`
+  const { value, failure } = usePolled(`${path} ${settingsText(settings)}`, EVERY_MS, () => api.get<PageAnswer<KafkaTopicSetting>>(path))
+  return (
+    <>
+      <Failure of={failure} />
+      {value && <Table label="Settings" entries={value.data} keyOf={(setting) => setting.name} columns={SETTING_COLUMNS} />}
+    </>
+  )
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+// The routes about Kafka's consumer groups.
+import { z } from 'zod'
+import { ERROR_CODES } from '#base/error-code'
+import { formatRfc3339 } from '#base/rfc3339'
+import { type ApiRoute, COUNT_GIVEN, missingIn, PAGE_QUERY, pageOf, route, TIME, TIME_GIVEN } from '#contract/http/route'
+import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, ResetTarget } from '../group/group-directory.ts'
+import { KAFKA_TAG } from './kafka-topics-admin.ts'
+
+const NAME = z.object({ name: z.string() })
+const COUNT = z.number().int()
+
+const SUMMARY = z
+  .object({
+    name: z.string(),
+    state: z.enum(['Empty', 'PreparingRebalance', 'CompletingRebalance', 'Reconciling', 'Stable']),
+    protocol: z.enum(['classic', 'consumer']).describe('What its members have as group.protocol.'),
+    protocolType: z.string().describe('"consumer", "connect", …; empty for a group that only has offsets.'),
+    coordinator: COUNT.describe('The node that its members talk to.'),
+    memberCount: COUNT,
+    topics: z.array(z.string()).describe('Those in which it has offsets.'),
+    lag: COUNT.describe(
+      'Offsets between what it has committed and the ends of the partitions. In a view that is more than there are messages.',
+    ),
+  })
+  .meta({ id: 'KafkaGroupSummary' })
+
+const OFFSET = z
+  .object({
+    topic: z.string(),
+    partition: COUNT,
+    offset: COUNT.optional().describe('Missing while nothing is committed.'),
+    committedAt: TIME.optional(),
+    endOffset: COUNT,
+    lag: COUNT.optional(),
+    memberId: z.string().optional().describe('The member to which the partition is assigned.'),
+  })
+  .meta({ id: 'KafkaGroupOffset' })
+
+const GROUP = SUMMARY.extend({
+  generation: COUNT,
+  assignor: z.string(),
+  members: z.array(
+    z.object({
+      memberId: z.string(),
+      instanceId: z.string().optional(),
+      clientId: z.string(),
+      address: z.string(),
+      assignment: z.array(z.object({ topic: z.string(), partitions: z.array(COUNT) })),
+    }),
+  ),
+}).meta({ id: 'KafkaGroup' })
+
+const OFFSETS = z.object({ data: z.array(OFFSET) })
+const ONE = { path: '/kafka/groups/{name}', tag: KAFKA_TAG, params: NAME, failures: [ERROR_CODES.notFound] }
+const CHANGE = { role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict] } as const
+
+export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] => [
+  route(
+    {
+      method: 'get',
+      path: '/kafka/groups',
+      tag: KAFKA_TAG,
+      summary: 'List consumer groups, with how far they are behind',
+      role: 'viewer',
+      query: z.object({ ...PAGE_QUERY, topic: z.string().max(249).optional().describe('Only those with offsets in this topic.') }),
+      reply: pageOf(SUMMARY),
+    },
+    async ({ query: { after, limit, topic } }) => {
+      const { groups: found, next, total, missing } = await groups.page(after, limit, topic)
+      return { data: found.map(summaryOf), meta: { next, total, ...missingIn(missing) } }
+    },
+  ),
+  route({ ...ONE, method: 'get', summary: 'Show a consumer group and its members', role: 'viewer', reply: GROUP }, async ({ params }) =>
+    groupOf(await groups.describe(params.name)),
+  ),
+  route({ ...ONE, ...CHANGE, method: 'delete', summary: 'Delete a consumer group without members, and its offsets' }, ({ params }) =>
+    groups.delete(params.name),
+  ),
+  route(
+    {
+      ...ONE,
+      method: 'get',
+      path: '/kafka/groups/{name}/offsets',
+      summary: 'List the offsets of a consumer group, with the lag in each partition',
+      role: 'viewer',
+      reply: OFFSETS,
+    },
+    async ({ params }) => ({ data: (await groups.describe(params.name)).offsets.map(offsetOf) }),
+  ),
+  resetRoute(groups),
+]
+
+function resetRoute(groups: GroupDirectory): ApiRoute {
+  const body = z
+    .strictObject({
+      to: z
+        .union([z.enum(['earliest', 'latest']), COUNT.min(0), COUNT_GIVEN, TIME_GIVEN.transform((timeMs) => ({ timeMs }))])
+        .describe(
+          '"earliest", "latest", an offset, or a time (RFC 3339). An offset that a partition does not have is moved to its nearest end.',
+        ),
+      topic: z
+        .string()
+        .max(249)
+        .optional()
+        .describe('By default all in which the group has offsets. With it, a group that is not there is created.'),
+      partitions: z.array(COUNT.min(0)).min(1).max(16_384).optional().describe('Of `topic`; by default all.'),
+    })
+    .refine(({ topic, partitions }) => partitions === undefined || topic !== undefined, {
+      path: ['topic'],
+      message: 'needed with partitions',
+    })
+    .meta({ examples: [{ to: 'earliest', topic: 'orders' }] })
+  return route(
+    {
+      ...ONE,
+      ...CHANGE,
+      method: 'post',
+      path: '/kafka/groups/{name}/reset',
+      summary: 'Set the offsets of a consumer group without members',
+      body,
+      reply: OFFSETS,
+    },
+    async ({ params, body: { to, topic, partitions } }) => {
+      const target: ResetTarget = typeof to === 'number' ? { offset: to } : to
+      return { data: (await groups.resetOffsets(params.name, { to: target, topic, partitions })).map(offsetOf) }
+    },
+  )
+}
+
+function summaryOf({ name, state, type, protocolType, coordinator, memberCount, topics, lag }: GroupSummary): z.input<typeof SUMMARY> {
+  return { name, state, protocol: type, protocolType, coordinator, memberCount, topics: [...topics], lag }
+}
+
+const groupOf = (group: GroupDescription): z.input<typeof GROUP> => ({
+  ...summaryOf(group),
+  generation: group.generation,
+  assignor: group.assignor,
+  members: group.members.map(({ assignment, ...member }) => ({
+    ...member,
+    assignment: assignment.map(({ name, partitions }) => ({ topic: name, partitions: [...partitions] })),
+  })),
+})
+
+function offsetOf({ topic, partition, offset, committedAtMs, end, lag, memberId }: GroupOffset): z.input<typeof OFFSET> {
+  const committedAt = committedAtMs === undefined ? undefined : formatRfc3339(committedAtMs)
+  return { topic, partition, offset, committedAt, endOffset: end, lag, memberId }
+}

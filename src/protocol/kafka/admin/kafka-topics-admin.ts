@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+// The routes about Kafka topics. They work on nodes with Kafka off too, as topics belong to the cluster.
+import { z } from 'zod'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
+import { SOURCE } from '../topic/setting/shown-settings.ts'
+import { type SettingChange, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
+import type { TopicSide } from '../topic/topic-side.ts'
+import type { KnownTopic } from '../topic/topics.ts'
+import { type ClusterFigures, PartitionFigures } from './partition-figures.ts'
+
+export const KAFKA_TAG = 'Kafka'
+
+const NAME = z.object({ name: z.string() })
+const COUNT = z.number().int()
+const PARTITIONS = COUNT.min(1).max(2 ** 31 - 1)
+const VALUE = z.union([z.string(), z.number(), z.boolean()])
+
+const TOPIC = z
+  .object({
+    name: z.string(),
+    id: z.string().describe('In base64url, as the tools of Kafka write it.'),
+    filter: z.string().optional().describe('Of a view: the MQTT topics whose stored messages it shows.'),
+    partitions: COUNT,
+    replicas: COUNT.describe('Nodes that are to vote in each partition, as far as the cluster has so many.'),
+    messages: COUNT.optional().describe(
+      'Offsets between beginning and end of all partitions, also those that were compacted. Missing for a view.',
+    ),
+    bytes: COUNT.optional().describe('On the disk of one replica. Missing for a view, which takes none.'),
+    settings: z.record(z.string(), z.string()).describe('Those that were set for the topic.'),
+  })
+  .meta({ id: 'KafkaTopic' })
+
+const PARTITION = z
+  .object({
+    partition: COUNT,
+    leader: COUNT.optional().describe('Node that leads its log. Missing during an election, and until something is produced.'),
+    replicas: z.array(COUNT),
+    firstOffset: COUNT,
+    endOffset: COUNT.describe('Behind the last message.'),
+    bytes: COUNT.optional().describe('Missing for a view.'),
+  })
+  .meta({ id: 'KafkaPartition' })
+
+const SETTING = z
+  .object({
+    name: z.string(),
+    value: z.string(),
+    isSet: z.boolean().describe('False: the topic has the usual value.'),
+    effect: z.string().optional().describe('Missing for a setting that is kept for the tools of Kafka, and does nothing here.'),
+  })
+  .meta({ id: 'KafkaTopicSetting' })
+
+/** In the bodies of requests. */
+const FIELDS: ReadonlyMap<KafkaError, string> = new Map([
+  [KAFKA_ERROR.invalidTopic, 'body.name'],
+  [KAFKA_ERROR.invalidPartitions, 'body.partitions'],
+  [KAFKA_ERROR.invalidConfig, 'body.settings'],
+])
+
+export function kafkaTopicRoutes(side: TopicSide): readonly ApiRoute[] {
+  const figures = new PartitionFigures(side.context, side.topics)
+  const show = async (name: string): Promise<z.input<typeof TOPIC>> => {
+    const topic = await named(side, name)
+    return shownOf(side, topic, await figures.of([topic]))
+  }
+  const one = { path: '/kafka/topics/{name}', tag: KAFKA_TAG, params: NAME }
+  return [
+    listRoute(side, figures),
+    createRoute(side, show),
+    route(
+      { ...one, method: 'get', summary: 'Show a Kafka topic', role: 'viewer', reply: TOPIC, failures: [ERROR_CODES.notFound] },
+      ({ params: { name } }) => show(name),
+    ),
+    changeRoute(side, show),
+    route(
+      {
+        ...one,
+        method: 'delete',
+        summary: 'Delete a Kafka topic with all its messages',
+        role: 'operator',
+        failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+      },
+      async ({ params: { name } }) => throwIfRefused(await side.topics.changes.remove(name)),
+    ),
+    partitionsRoute(side, figures),
+    settingsRoute(side),
+  ]
+}
+
+const listRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =>
+  route(
+    {
+      method: 'get',
+      path: '/kafka/topics',
+      tag: KAFKA_TAG,
+      summary: 'List Kafka topics and views',
+      role: 'viewer',
+      query: z.object({ ...PAGE_QUERY, contains: z.string().max(249).default('').describe('Only those with this in their name.') }),
+      reply: pageOf(TOPIC),
+    },
+    async ({ query: { after, limit, contains } }) => {
+      await orTimeout(side.topics.upToDate())
+      const all = side.topics.all().filter(({ name }) => name.includes(contains))
+      const rest = all.filter(({ name }) => after === undefined || name > after)
+      const page = rest.slice(0, limit)
+      const found = await figures.of(page)
+      const next = rest.length > limit ? page.at(-1)?.name : undefined
+      return { data: page.map((topic) => shownOf(side, topic, found)), meta: { next, total: all.length, ...missingIn(found.missing) } }
+    },
+  )
+
+type Show = (name: string) => Promise<z.input<typeof TOPIC>>
+
+const createRoute = ({ topics }: TopicSide, show: Show): ApiRoute =>
+  route(
+    {
+      method: 'post',
+      path: '/kafka/topics',
+      tag: KAFKA_TAG,
+      summary: 'Create a Kafka topic',
+      role: 'operator',
+      body: z
+        .strictObject({
+          name: z.string(),
+          partitions: PARTITIONS.optional().describe('By default kafka.default_partitions.'),
+          replicas: COUNT.min(1).max(5).optional().describe('An even number is rounded up. By default engine.default_replicas.'),
+          settings: z.record(z.string(), VALUE).default({}).describe('By the names that Kafka has for them.'),
+        })
+        .meta({ examples: [{ name: 'orders', partitions: 3, settings: { 'retention.ms': 86_400_000 } }] }),
+      reply: TOPIC,
+      failures: [ERROR_CODES.conflict],
+    },
+    async ({ body: { name, partitions, replicas, settings } }) => {
+      throwIfRefused(
+        await topics.changes.create({ name, partitionCount: partitions, replicationFactor: replicas, settings: changesOf(settings) }),
+      )
+      return await show(name)
+    },
+  )
+
+const changeRoute = ({ topics: { changes } }: TopicSide, show: Show): ApiRoute =>
+  route(
+    {
+      method: 'patch',
+      path: '/kafka/topics/{name}',
+      tag: KAFKA_TAG,
+      summary: 'Change settings of a Kafka topic, or add partitions',
+      role: 'operator',
+      params: NAME,
+      body: z
+        .strictObject({
+          partitions: PARTITIONS.optional().describe(
+            'How many there are to be: more than now. Keys then go to other partitions than before.',
+          ),
+          settings: z.record(z.string(), VALUE.nullable()).optional().describe('Null: the usual value again. The others stay.'),
+        })
+        .meta({ examples: [{ settings: { 'cleanup.policy': 'compact', 'retention.ms': null } }] }),
+      reply: TOPIC,
+      failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+    },
+    async ({ params: { name }, body: { partitions, settings } }) => {
+      // Checked first, so that a request with a mistake in either part changes nothing.
+      if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions, { validateOnly: true }))
+      if (settings !== undefined) throwIfRefused(await changes.alter(name, changesOf(settings)))
+      if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions))
+      return await show(name)
+    },
+  )
+
+const partitionsRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =>
+  route(
+    {
+      method: 'get',
+      path: '/kafka/topics/{name}/partitions',
+      tag: KAFKA_TAG,
+      summary: 'List the partitions of a Kafka topic',
+      role: 'viewer',
+      params: NAME,
+      reply: z.object({ data: z.array(PARTITION), meta: z.object(MISSING_NODES) }),
+      failures: [ERROR_CODES.notFound],
+    },
+    async ({ params: { name } }) => {
+      const { partitions } = side.context
+      const topic = await named(side, name)
+      const found = await figures.of([topic])
+      const data = Array.from({ length: topic.partitionCount }, async (_, partition) => {
+        const log = side.topics.logOf(topic, partition)
+        const { leader, replicas = [] } = log === undefined ? {} : partitions.placeOf(log)
+        const { firstOffset, endOffset, bytes } = found.of(topic, partition)
+        const placed = { partition, leader, replicas: [...replicas], firstOffset }
+        if (topic.filter === undefined) return { ...placed, endOffset, bytes }
+        const end = log === undefined ? undefined : await partitions.endOfMatching(log, topic.filter)
+        return { ...placed, endOffset: Math.max(end ?? 0, firstOffset) }
+      })
+      return { data: await Promise.all(data), meta: missingIn(found.missing) }
+    },
+  )
+
+const settingsRoute = (side: TopicSide): ApiRoute =>
+  route(
+    {
+      method: 'get',
+      path: '/kafka/topics/{name}/settings',
+      tag: KAFKA_TAG,
+      summary: 'List the settings of a Kafka topic that have an effect or were set',
+      role: 'viewer',
+      params: NAME,
+      reply: z.object({ data: z.array(SETTING) }),
+      failures: [ERROR_CODES.notFound],
+    },
+    async ({ params }) => {
+      const { settings } = await named(side, params.name)
+      const all = side.settings
+        .ofTopic(settings, false)
+        .map(({ name, value, source }) => ({ name, value, isSet: source === SOURCE.topic, effect: TOPIC_SETTINGS.get(name)?.effect }))
+      return { data: all.filter(({ isSet, effect }) => isSet || effect !== undefined) }
+    },
+  )
+
+/** Without the metadata, a topic is shown as this node knows it. */
+async function named({ topics }: TopicSide, name: string): Promise<KnownTopic> {
+  await topics.upToDate().catch((error: unknown) => {
+    if (topics.byName(name) === undefined) throw error
+  })
+  const topic = topics.byName(name)
+  if (topic === undefined) throw failureOf(unknownTopic(name))
+  return topic
+}
+
+function shownOf({ context }: TopicSide, topic: KnownTopic, found: ClusterFigures): z.input<typeof TOPIC> {
+  const { name, filter, partitionCount, settings } = topic
+  const replicas = context.standing === undefined ? 1 : (topic.replicas ?? context.config().engine.defaultReplicas)
+  const shown = { name, id: Buffer.from(topic.id, 'hex').toString('base64url'), partitions: partitionCount, replicas }
+  if (filter !== undefined) return { ...shown, filter, settings: {} }
+  let [messages, bytes] = [0, 0]
+  for (let partition = 0; partition < partitionCount; partition++) {
+    const figures = found.of(topic, partition)
+    messages += figures.endOffset - figures.firstOffset
+    bytes += figures.bytes
+  }
+  return { ...shown, messages, bytes, settings }
+}
+
+const changesOf = (settings: Readonly<Record<string, z.output<typeof VALUE> | null>>): readonly SettingChange[] =>
+  Object.entries(settings).map(([name, value]) =>
+    value === null ? { name, operation: 'delete', value } : { name, operation: 'set', value: String(value) },
+  )
+
+function throwIfRefused(outcome: unknown): void {
+  if (outcome instanceof Refusal) throw failureOf(outcome)
+}
+
+function failureOf({ error, message }: Refusal): PlatformError {
+  const field = FIELDS.get(error)
+  if (field !== undefined) return new RequestProblem([{ field, message }])
+  return new PlatformError(error === KAFKA_ERROR.unknownTopicOrPartition ? ERROR_CODES.notFound : ERROR_CODES.conflict, message)
+}

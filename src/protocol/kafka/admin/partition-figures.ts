@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Offsets and sizes of partitions for the whole cluster. All nodes are asked, and the highest figure counts: a replica may be behind, or keep only the newest records.
+import type { PartOfNodes } from '#contract/client/every-node'
+import type { KafkaContext } from '../context.ts'
+import type { KafkaTopic } from '../topic/topic.ts'
+import type { Topics } from '../topic/topics.ts'
+
+export interface Figures {
+  readonly firstOffset: number
+  readonly endOffset: number
+  /** Of one replica. */
+  readonly bytes: number
+}
+
+export interface ClusterFigures {
+  of(topic: KafkaTopic, partition: number): Figures
+  readonly missing: readonly number[]
+}
+
+/** For each topic id that is asked for, by partition; none for a topic that the node does not know. */
+type Questions = { figures(ids: readonly string[]): Promise<readonly (readonly Figures[])[]> }
+
+const EMPTY: Figures = Object.freeze({ firstOffset: 0, endOffset: 0, bytes: 0 })
+
+export class PartitionFigures {
+  readonly #nodes: PartOfNodes<Questions>
+
+  constructor({ nodes, shared }: KafkaContext, topics: Topics) {
+    const figuresOf = (topic: KafkaTopic, partition: number): Figures => {
+      const log = topics.logOf(topic, partition)
+      if (log === undefined) return EMPTY
+      const { first, end } = shared.store.extent(log)
+      return { firstOffset: first, endOffset: end, bytes: topics.bytesOf(topic, partition) }
+    }
+    const ofTopic = (topic: KafkaTopic | undefined): readonly Figures[] =>
+      topic === undefined ? [] : Array.from({ length: topic.partitionCount }, (_, partition) => figuresOf(topic, partition))
+    this.#nodes = nodes.share<Questions>('kafkaPartitions', { figures: async (ids) => ids.map((id) => ofTopic(topics.byId(id))) })
+  }
+
+  /** The offsets of a view are those of its whole stripes. */
+  async of(topics: readonly KafkaTopic[]): Promise<ClusterFigures> {
+    const ids = topics.map(({ id }) => id)
+    const { answers, missing } = await this.#nodes.all('figures', [ids])
+    const places = new Map(ids.map((id, at) => [id, at]))
+    const of = ({ id }: KafkaTopic, partition: number): Figures => {
+      const told = answers.map(({ value }) => value[places.get(id) ?? -1]?.[partition] ?? EMPTY)
+      const highest = (name: keyof Figures): number => Math.max(0, ...told.map((figures) => figures[name]))
+      return { firstOffset: highest('firstOffset'), endOffset: highest('endOffset'), bytes: highest('bytes') }
+    }
+    return { of, missing }
+  }
+}

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+// The pages about Kafka, from an empty node to a group that reads again.
+import { test } from 'node:test'
+import kafkajs from 'kafkajs'
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { startKafkaNode } from './kafka-nodes.ts'
+
+const { Kafka, logLevel, Partitioners } = kafkajs
+
+test('a topic is made and looked into, and the offsets of its group are reset, in the browser', async (context) => {
+  const node = await startKafkaNode(context, { settings: [`admin.password=${PASSWORD}`] })
+  const browser = await launchChromium()
+  context.after(() => browser.close())
+  const page = await openPage(context, browser, `http://127.0.0.1:${node.process.httpPort}/#/kafka-topics`)
+  await logIn(page, PASSWORD)
+  const dialog = page.getByRole('dialog')
+
+  await page.getByRole('button', { name: 'Create a topic' }).click()
+  await dialog.getByLabel('Name').fill('orders')
+  await dialog.getByLabel('Partitions').fill('2')
+  await dialog.getByLabel('Settings').fill('retention.ms=1d')
+  await dialog.getByRole('button', { name: 'Create' }).click()
+  await dialog.getByRole('alert').getByText('Invalid value 1d').waitFor()
+  await dialog.getByLabel('Settings').fill('retention.ms=7200000')
+  await dialog.getByRole('button', { name: 'Create' }).click()
+  await page.getByRole('link', { name: 'Settings' }).click()
+  await page.getByRole('cell', { name: '7200000' }).waitFor()
+
+  const kafka = new Kafka({ brokers: [node.bootstrap], logLevel: logLevel.NOTHING })
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+  await producer.connect()
+  await producer.send({ topic: 'orders', messages: [0, 1].map((partition) => ({ partition, value: `order ${partition}` })) })
+  await producer.disconnect()
+  const api = await ConnectorApi.login(node.process.httpPort)
+  await api.ask('POST', '/kafka/groups/billing/reset', { topic: 'orders', to: 'latest' })
+  const tabs = page.getByRole('navigation', { name: 'Parts' })
+  await tabs.getByRole('link', { name: 'Messages' }).click()
+  for (const partition of [0, 1]) await page.getByRole('button', { name: `partition ${partition} order ${partition}` }).waitFor()
+
+  await tabs.getByRole('link', { name: 'Groups' }).click()
+  await page.getByRole('link', { name: 'billing' }).click()
+  await page.getByText('no members, lag 0').waitFor()
+  await page.getByRole('button', { name: 'Reset offsets' }).click()
+  await dialog.getByRole('button', { name: 'Reset' }).click()
+  await page.getByText('no members, lag 2').waitFor()
+  await page.getByRole('button', { name: 'Delete' }).click()
+  await dialog.getByRole('button', { name: 'Delete' }).click()
+  await page.getByText('There is no consumer group with this name.').waitFor()
+})

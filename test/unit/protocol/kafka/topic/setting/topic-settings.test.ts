@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the settings of a topic accept, and what they make the logs keep.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { KAFKA_ERROR } from '../../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { Refusal } from '../../../../../../src/protocol/kafka/topic/refusal.ts'
+import {
+  changeSettings,
+  keepingOf,
+  type SettingChange,
+  TOPIC_SETTINGS,
+} from '../../../../../../src/protocol/kafka/topic/setting/topic-settings.ts'
+import { configOf } from '../topic-nodes.ts'
+
+const CONFIG = configOf('engine.retention.max_age=1h')
+const setAll = (values: Readonly<Record<string, string>>) =>
+  changeSettings(
+    {},
+    Object.entries(values).map(([name, value]): SettingChange => ({ name, operation: 'set', value })),
+    CONFIG,
+  )
+
+describe('the settings of a topic', () => {
+  it('accept all that they show, as tools that copy a topic send it back', () => {
+    const shown = Object.fromEntries([...TOPIC_SETTINGS].map(([name, { usual }]) => [name, usual(CONFIG)]))
+    assert.deepEqual(setAll(shown), shown)
+  })
+
+  it('accept values as Kafka does, and keep them in one spelling', () => {
+    assert.deepEqual(setAll({ 'cleanup.policy': ' compact, delete', preallocate: 'TRUE', 'retention.ms': '9223372036854775807' }), {
+      'cleanup.policy': 'compact,delete',
+      preallocate: 'true',
+      'retention.ms': '9223372036854775807',
+    })
+  })
+
+  it('refuse unknown names and bad values', () => {
+    const wrong: readonly Readonly<Record<string, string>>[] = [
+      { 'retention.hours': '1' },
+      { constructor: '1' },
+      { 'retention.ms': '-2' },
+      { 'retention.ms': '1h' },
+      { 'retention.ms': '9223372036854775808' },
+      { 'max.message.bytes': '2147483648' },
+      { 'cleanup.policy': 'compact,keep' },
+      { 'min.cleanable.dirty.ratio': '1.1' },
+      { 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' },
+      { 'leader.replication.throttled.replicas': Array.from({ length: 2000 }, (_, at) => `${at}:1`).join() },
+    ]
+    for (const values of wrong) {
+      const outcome = setAll(values)
+      assert.ok(outcome instanceof Refusal && outcome.error === KAFKA_ERROR.invalidConfig, Object.keys(values).join())
+    }
+  })
+
+  it('append to and subtract from the list in force', () => {
+    const change = (operation: 'append' | 'subtract', value: string) => [{ name: 'cleanup.policy', operation, value }]
+    assert.deepEqual(changeSettings({}, change('append', 'compact'), CONFIG), { 'cleanup.policy': 'delete,compact' })
+    assert.deepEqual(changeSettings({ 'cleanup.policy': 'delete,compact' }, change('subtract', 'delete'), CONFIG), {
+      'cleanup.policy': 'compact',
+    })
+    assert.ok(changeSettings({}, [{ name: 'retention.ms', operation: 'append', value: '1' }], CONFIG) instanceof Refusal)
+  })
+
+  it('limit age and size only with the policy "delete"', () => {
+    const limitsOf = (own: Readonly<Record<string, string>>) => {
+      const { maxAgeMs, maxBytes, compaction } = keepingOf(own, CONFIG)
+      return [maxAgeMs, maxBytes, compaction !== undefined]
+    }
+    assert.deepEqual(limitsOf({}), [3_600_000, 0, false])
+    assert.deepEqual(limitsOf({ 'retention.ms': '-1', 'retention.bytes': '500' }), [0, 500, false])
+    assert.deepEqual(limitsOf({ 'retention.ms': '0' }), [1, 0, false])
+    assert.deepEqual(limitsOf({ 'cleanup.policy': 'compact', 'retention.ms': '5', 'retention.bytes': '500' }), [0, 0, true])
+    assert.deepEqual(limitsOf({ 'cleanup.policy': 'compact,delete', 'retention.ms': '5' }), [5, 0, true])
+  })
+})

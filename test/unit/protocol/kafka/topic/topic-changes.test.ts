@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Changes of topics that several nodes make at the same moment.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { Refusal } from '../../../../../src/protocol/kafka/topic/refusal.ts'
+import { configOf, topicNodes } from './topic-nodes.ts'
+
+const errorOf = (outcome: unknown): number => (outcome instanceof Refusal ? outcome.error : KAFKA_ERROR.none)
+const set = (name: string, value: string) => [{ name, operation: 'set', value }] as const
+
+describe('changes of topics', () => {
+  it('make one topic of two creations with the same name', async () => {
+    const { one, other } = await topicNodes()
+    const outcomes = await Promise.all([one, other].map(({ changes }) => changes.create({ name: 'orders' })))
+    assert.deepEqual(outcomes.map(errorOf).sort(), [KAFKA_ERROR.none, KAFKA_ERROR.topicAlreadyExists])
+    const created = outcomes.find((outcome) => !(outcome instanceof Refusal))
+    assert.deepEqual([one.table.entries.get('orders'), other.table.entries.get('orders')], [created, created])
+  })
+
+  it('lose nothing when nodes alter and grow a topic at once', async () => {
+    const { one, other } = await topicNodes()
+    await one.changes.create({ name: 'orders' })
+    await Promise.all([
+      one.changes.alter('orders', set('retention.ms', '1000')),
+      other.changes.alter('orders', set('cleanup.policy', 'compact')),
+      other.changes.grow('orders', 5),
+      one.changes.alter('orders', set('retention.bytes', '7')),
+    ])
+    await one.table.upToDate()
+    const { partitionCount, settings } = one.table.entries.get('orders') ?? {}
+    assert.deepEqual([partitionCount, settings], [5, { 'retention.ms': '1000', 'cleanup.policy': 'compact', 'retention.bytes': '7' }])
+  })
+
+  it('keep to the limit of partitions exactly, however many nodes create', async () => {
+    const { one, other } = await topicNodes(configOf('kafka.partitions_max=300'))
+    const creations = Array.from({ length: 200 }, (_, at) => (at % 2 ? one : other).changes.create({ name: `t${at}`, partitionCount: 2 }))
+    const errors = (await Promise.all(creations)).map(errorOf)
+    assert.equal(errors.filter((error) => error === KAFKA_ERROR.none).length, 150)
+    assert.equal(errors.filter((error) => error === KAFKA_ERROR.policyViolation).length, 50)
+    assert.equal(errorOf(await one.changes.grow('t0', 3)), KAFKA_ERROR.policyViolation)
+    await other.changes.remove('t1')
+    assert.equal(errorOf(await one.changes.grow('t0', 4)), KAFKA_ERROR.none)
+  })
+
+  it('give a topic that is made anew another id, and remove by id only the topic that has it', async () => {
+    const { one, other } = await topicNodes()
+    await one.changes.create({ name: 'orders' })
+    const first = one.table.entries.get('orders')?.id
+    await other.changes.remove('orders')
+    await other.changes.create({ name: 'orders' })
+    assert.equal(errorOf(await one.changes.remove('orders', first)), KAFKA_ERROR.unknownTopicId)
+    assert.ok(one.table.entries.has('orders'))
+  })
+
+  it('round an even number of replicas up, to five at most', async () => {
+    const { one } = await topicNodes()
+    for (const replicationFactor of [1, 2, 3, 4, 9]) await one.changes.create({ name: `r${replicationFactor}`, replicationFactor })
+    assert.deepEqual(
+      [...one.table.entries.values()].map(({ replicas }) => replicas),
+      [1, 3, 3, 5, 5],
+    )
+  })
+
+  it('leave views alone, and refuse names that Kafka could not tell apart', async () => {
+    const { changes } = (await topicNodes()).one
+    assert.equal(errorOf(await changes.create({ name: 'a-view' })), KAFKA_ERROR.topicAlreadyExists)
+    assert.equal(errorOf(await changes.remove('a-view')), KAFKA_ERROR.policyViolation)
+    await changes.create({ name: 'a.b' })
+    assert.equal(errorOf(await changes.create({ name: 'a_b' })), KAFKA_ERROR.invalidTopic)
+    assert.equal(errorOf(await changes.create({ name: 'a-b' })), KAFKA_ERROR.none)
+  })
+})

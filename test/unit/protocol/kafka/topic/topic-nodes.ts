@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+// The topics of several nodes on one metadata.
+import assert from 'node:assert/strict'
+import { loadConfig } from '#base/config/load'
+import type { Config } from '#base/config/schema'
+import type { Logger } from '#base/port/logger'
+import { CryptoRandom } from '#runtime'
+import { KvTables } from '../../../../../src/meta/service/kv-table.ts'
+import { TopicChanges } from '../../../../../src/protocol/kafka/topic/topic-changes.ts'
+import { TopicTable } from '../../../../../src/protocol/kafka/topic/topic-table.ts'
+import { createMetaNode } from '../../../meta/meta-node.ts'
+
+export const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
+
+export function configOf(...settings: readonly string[]): Config {
+  const outcome = loadConfig({ settings })
+  assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
+  return outcome.config
+}
+
+export async function topicNodes(config = configOf()) {
+  const { service, clock } = await createMetaNode()
+  const node = async () => {
+    const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
+    await table.follow(() => {})
+    const host = { isView: (name: string) => name === 'a-view', removed: () => {} }
+    return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT }, () => config, table, host) }
+  }
+  return { kv: service.kv, one: await node(), other: await node() }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which logs a view shows, and what it says of those that it does not.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { must } from '#base/assert'
+import type { LogDescription } from '#contract/client/engine-client'
+import { NodeHashing } from '#runtime'
+import { logsOf, type View, viewsOf } from '../../../../../src/protocol/kafka/topic/view.ts'
+import { configOf } from './topic-nodes.ts'
+
+function viewOf(filter: string, topics: readonly object[] = [], ...settings: readonly string[]): View {
+  const config = configOf(`kafka.topic=${JSON.stringify([{ name: 'v', filter }])}`, `topic=${JSON.stringify(topics)}`, ...settings)
+  return must(viewsOf(new NodeHashing(1), config, config.topic, true)[0], 'there is one view')
+}
+
+describe('a view', () => {
+  it('keeps its id until it shows other messages or other logs', () => {
+    const { id } = viewOf('s/+')
+    assert.equal(id, '869188e35f73e4c1eb9932420da2a132')
+    assert.equal(viewOf('s/+', [{ filter: 's/#', max_age: '1h' }]).id, id)
+    assert.notEqual(viewOf('s/#').id, id)
+    assert.notEqual(viewOf('s/+', [{ filter: 's/#', storage: 'rocksdb' }]).id, id)
+  })
+
+  it('shows the stripes that the settings of its topics name, and never those in memory', () => {
+    assert.deepEqual(viewOf('s/+', [{ filter: '#', storage: 'rocksdb', replicas: 5 }]).stripes, { storage: 'rocksdb', replicas: 5 })
+    assert.deepEqual(viewOf('s/+', [], 'engine.default_storage=memory').stripes, { storage: 'segment', replicas: undefined })
+  })
+
+  it('warns of matching topics that are stored elsewhere, and of no others', () => {
+    const { warnings } = viewOf('s/+', [
+      { filter: 's/a', storage: 'rocksdb' },
+      { filter: '+/b', model: 'independent' },
+      { filter: 's/c', max_age: '1h' },
+      { filter: 'other/#', storage: 'rocksdb' },
+      { filter: 's/#', max_age: '2h' },
+      { filter: 's/overruled', storage: 'rocksdb' },
+    ])
+    assert.deepEqual(
+      warnings.map((warning) => /match '(.*?)'/.exec(warning)?.[1]),
+      ['s/a', '+/b'],
+    )
+  })
+
+  it('finds stripes that came later at their places', () => {
+    const logs: readonly LogDescription[] = [
+      { id: 0, storage: 'rocksdb', model: 'shared' },
+      { id: 8, storage: 'segment', model: 'shared' },
+      { id: 9, storage: 'segment', model: 'shared' },
+      { id: 12, storage: 'segment', model: 'independent', topic: 's/a' },
+      { id: 13, storage: 'segment', model: 'shared', replicas: 5, index: 1 },
+    ]
+    assert.deepEqual(logsOf({ storage: 'segment', replicas: undefined }, logs), [8, 9])
+    assert.deepEqual([...logsOf({ storage: 'segment', replicas: 5 }, logs)], [undefined, 13])
+  })
+})
