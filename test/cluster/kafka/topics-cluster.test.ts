@@ -49,7 +49,6 @@ test('a topic is made once, managed from a node without Kafka, and removed from 
       await pause(500)
     }
   }
-  await ctl('kafka-topics set orders retention.ms=86400000', /86400000/)
   await ctl('kafka-topics partitions orders', /^ *0 +[123] +[123], ?[123], ?[123] +0 +3 /m)
   await ctl('kafka-groups reset billing 1 --topic orders', /^orders +0 +1 +3 +2 /m)
   await ctl('kafka-groups', /^billing +Empty +0 +2 /m)

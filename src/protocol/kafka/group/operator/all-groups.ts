@@ -9,6 +9,7 @@ import { failureOf, type OwnGroups, type OwnPage } from './own-groups.ts'
 
 /** A node that serves no Kafka clients answers undefined. */
 type Questions = {
+  coordinator(name: string): Promise<number | undefined>
   page(after: string | undefined, limit: number, topic: string | undefined): Promise<OwnPage | undefined>
   describe(name: string): Promise<GroupDescription | undefined>
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[] | undefined>
@@ -21,11 +22,13 @@ const ORDER: PageOrder<GroupSummary, string> = { placeOf: ({ name }) => name, co
 
 export class AllGroups implements GroupDirectory {
   readonly #nodes: PartOfNodes<Questions>
-  readonly #brokers: Brokers
+  /** Undefined on a node that serves no Kafka clients: it may not know who does. */
+  readonly #brokers: Brokers | undefined
 
   constructor(nodes: EveryNode, brokers: Brokers, own: OwnGroups | undefined) {
-    this.#brokers = brokers
+    this.#brokers = own && brokers
     this.#nodes = nodes.share<Questions>('kafkaGroups', {
+      coordinator: async (name) => this.#brokers?.pick(name),
       page: async (after, limit, topic) => await own?.page(after, limit, topic),
       describe: async (name) => await own?.describe(name),
       resetOffsets: async (name, reset) => await own?.resetOffsets(name, reset),
@@ -42,15 +45,21 @@ export class AllGroups implements GroupDirectory {
   }
 
   async describe(name: string): Promise<GroupDescription> {
-    return found(name, await this.#nodes.at(this.#brokers.pick(name), 'describe', [name], ANSWER_MS))
+    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'describe', [name], ANSWER_MS))
   }
 
   async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
-    return found(name, await this.#nodes.at(this.#brokers.pick(name), 'resetOffsets', [name, reset], ANSWER_MS))
+    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'resetOffsets', [name, reset], ANSWER_MS))
   }
 
   async delete(name: string): Promise<void> {
-    found(name, await this.#nodes.at(this.#brokers.pick(name), 'delete', [name], ANSWER_MS))
+    found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'delete', [name], ANSWER_MS))
+  }
+
+  async #coordinatorOf(name: string): Promise<number> {
+    if (this.#brokers !== undefined) return this.#brokers.pick(name)
+    const { answers } = await this.#nodes.all('coordinator', [name])
+    return found(name, answers.find(({ value }) => value !== undefined)?.value)
   }
 }
 
