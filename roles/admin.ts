@@ -93,18 +93,7 @@ export function composeAdmin(
   const followers = runtime === undefined ? [] : [runtime]
   if (config.httpPort === 0) return { server: [], access: followers }
   const { clock, logger } = ports
-  const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
-  const throttle = new LoginThrottle(clock, {
-    attemptsMax: loginAttemptsMax,
-    backoffMaxMs: loginBackoffMax,
-    waitingMax: passwordQueueMax,
-  })
-  const refusals = new RefusalLog(clock, logger.scope('admin'))
-  const { tokenLifetime, password } = config.admin
-  const access = new OperatorAccess(ports, tables, throttle, (...refusal) => refusals.refused(...refusal), {
-    tokenLifetimeMs: tokenLifetime,
-    adminPassword: password,
-  })
+  const access = accessOf(ports, config, tables)
   const apiOptions: ApiOptions = {
     clock,
     logger,
@@ -147,6 +136,22 @@ export function composeAdmin(
     server: [new HttpServer(clock, options, app.fetch)],
     access: [access, ...followers],
   }
+}
+
+function accessOf(ports: Ports, config: Config, tables: ClusterTables): OperatorAccess {
+  const { clock, logger } = ports
+  const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
+  const throttle = new LoginThrottle(clock, {
+    attemptsMax: loginAttemptsMax,
+    backoffMaxMs: loginBackoffMax,
+    waitingMax: passwordQueueMax,
+  })
+  const refusals = new RefusalLog(clock, logger.scope('admin'))
+  const { tokenLifetime, password } = config.admin
+  return new OperatorAccess(ports, tables, throttle, (...refusal) => refusals.refused(...refusal), {
+    tokenLifetimeMs: tokenLifetime,
+    adminPassword: password,
+  })
 }
 
 /** Operators may publish. While the node starts, nobody can tell who is one. */

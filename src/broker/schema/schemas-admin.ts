@@ -54,7 +54,7 @@ const ADDED = z.object({ name: NAME, version: VERSION_NUMBER, id: ID, type: TYPE
 const VERSION = ADDED.extend({ schema: z.string() }).meta({ id: 'SchemaVersion' })
 
 export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
-  return [...readRoutes(registry, guards), ...changeRoutes(registry, guards), checkRoute(registry)]
+  return [...readRoutes(registry, guards), ...changeRoutes(registry), ...deleteRoutes(registry, guards), checkRoute(registry)]
 }
 
 function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
@@ -87,12 +87,13 @@ function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly Ap
   ]
 }
 
-function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
-  const common = { tag: 'Schemas', role: 'admin', params: z.object({ name: NAME }) } as const
+const OF_CHANGES = { tag: 'Schemas', role: 'admin', params: z.object({ name: NAME }) } as const
+
+function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
   return [
     route(
       {
-        ...common,
+        ...OF_CHANGES,
         method: 'post',
         path: '/schemas/{name}',
         summary: 'Add a version of a schema; the first one creates it',
@@ -114,7 +115,7 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
     ),
     route(
       {
-        ...common,
+        ...OF_CHANGES,
         method: 'put',
         path: '/schemas/{name}/compatibility',
         summary: 'Say what new versions of a schema must fit',
@@ -127,9 +128,14 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         await registry.compatibility.set(name, compatibility)
       },
     ),
+  ]
+}
+
+function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
+  return [
     route(
       {
-        ...common,
+        ...OF_CHANGES,
         method: 'delete',
         path: '/schemas/{name}',
         summary: 'Delete a schema that no topics have',
@@ -144,7 +150,7 @@ function changeRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
     ),
     route(
       {
-        ...common,
+        ...OF_CHANGES,
         method: 'delete',
         path: '/schemas/{name}/versions/{version}',
         summary: 'Delete a version of a schema: payloads do not have to fit it any more, and may not',
