@@ -44,6 +44,8 @@ export interface ClassicSnapshot {
 const NEVER = Number.POSITIVE_INFINITY
 /** An id that was handed out, with its place in the table. */
 const PROMISED_BYTES = 2 * MEMBER_BYTES
+/** Two of the usual heartbeats, and the shortest session that Kafka allows. */
+const SUCCEEDED_SESSION_MS = 6_000
 
 export class ClassicGroup implements Membership {
   readonly type = 'classic'
@@ -78,7 +80,7 @@ export class ClassicGroup implements Membership {
     group.#leader = snapshot.leader
     const owesSync = snapshot.state === 'CompletingRebalance'
     for (const { id, offer, assignment } of snapshot.members)
-      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync })
+      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync, missedSinceMs: nowMs })
     if (snapshot.state !== 'Stable') group.#beginPhase(nowMs)
     return group
   }
@@ -242,11 +244,34 @@ export class ClassicGroup implements Membership {
     this.#promised.delete(memberId)
     const gathers = this.state === 'Empty' || this.#gathersUntilMs !== undefined
     this.protocolType = join.protocolType
+    this.#hurryPredecessor(offer)
     this.#add({ ...classicMember(memberId === '' ? freshId : memberId, offer, nowMs), joining: reply })
     this.#prepare(nowMs)
     if (!gathers) return
     this.#gathersUntilMs = Math.min(nowMs + rules.initialDelayMs, this.#phaseEndsMs)
     this.#wakeAt(this.#gathersUntilMs)
+  }
+
+  /**
+   * Some clients start over without their id when the coordinator dies, and their former self would hold the rebalance up for a whole session. A member of the
+   * same client and host that has not found this coordinator gets a short one (D-846).
+   */
+  #hurryPredecessor({ clientId, host }: MemberOffer): void {
+    for (const member of this.#members.values()) {
+      const { offer, missedSinceMs } = member
+      if (
+        missedSinceMs === undefined ||
+        isWaiting(member) ||
+        offer.instanceId !== null ||
+        offer.clientId !== clientId ||
+        offer.host !== host
+      )
+        continue
+      member.expiresMs = Math.min(member.expiresMs, missedSinceMs + SUCCEEDED_SESSION_MS)
+      member.missedSinceMs = undefined
+      this.#wakeAt(member.expiresMs)
+      return
+    }
   }
 
   /** A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. */
@@ -408,6 +433,7 @@ export class ClassicGroup implements Membership {
 
   #renew(member: ClassicMember, nowMs: number): void {
     member.expiresMs = nowMs + member.offer.sessionTimeoutMs
+    member.missedSinceMs = undefined
     this.#wakeAt(member.expiresMs)
   }
 

@@ -64,6 +64,8 @@ export interface ClassicMember {
   owesSync: boolean
   /** Does not count while a request of the member waits. */
   expiresMs: number
+  /** Set while a member that was stored has not been heard by this coordinator: when the group was taken up. */
+  missedSinceMs: number | undefined
   joining: ((answer: JoinAnswer) => void) | undefined
   syncing: ((answer: SyncAnswer) => void) | undefined
 }
@@ -75,6 +77,7 @@ export const classicMember = (id: string, offer: MemberOffer, nowMs: number): Cl
   isNew: true,
   owesSync: false,
   expiresMs: nowMs + offer.sessionTimeoutMs,
+  missedSinceMs: undefined,
   joining: undefined,
   syncing: undefined,
 })

@@ -212,6 +212,16 @@ describe('a classic group', () => {
     assert.deepEqual([story.group.state, story.group.bytes], ['Empty', 0])
   })
 
+  it('does not wait a whole session for the former self of a client that has started over at the next coordinator', () => {
+    const story = stable({ a: { clientId: 'other' } })
+    story.group = ClassicGroup.restore(story.group.snapshot(), story.nowMs)
+    story.enter('b2')
+    story.pass(5000)
+    assert.equal(story.ids, 'a,b,b2')
+    story.pass(1000)
+    assert.equal(story.ids, 'a,b2')
+  })
+
   it('goes on with a rebalance at the next coordinator, without waiting for a member that has left', () => {
     const story = stable()
     story.group.leave({ memberId: 'a', instanceId: null }, story.nowMs)
