@@ -15,6 +15,7 @@
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
 // A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
 import { assert } from '#base/assert'
+import { ByteCopier } from '#base/byte-copier'
 import { readUint64, writeUint64 } from '#base/bytes'
 import { crc32c } from '#base/crc32c'
 import { PlatformError } from '#base/error'
@@ -312,6 +313,7 @@ export class RecordBatchBuilder {
   #attributes = 0
   #topics: string[] = []
   readonly #topicIndex = new Map<string, number>()
+  readonly #copier = new ByteCopier()
 
   constructor(initialBytes = 4096) {
     this.#bytes = Buffer.allocUnsafe(initialBytes)
@@ -366,12 +368,7 @@ export class RecordBatchBuilder {
     bytes.writeUInt32BE(publisher >>> 0, at + 16)
     at += RECORD_HEADER_BYTES
     if (optional !== 0) at = writeOptional(bytes, at, optional, expiryMs, sequence, epoch, headers, key)
-    if (payload < 64) for (let from = start; from < end; from++) bytes[at++] = source[from] as number
-    else {
-      source.copy(bytes, at, start, end)
-      at += payload
-    }
-    this.#at = at
+    this.#at = this.#copier.copy(bytes, at, source, start, end)
     this.#note(attributes)
     return this.#recordCount++
   }
@@ -481,6 +478,7 @@ export class RecordBatchBuilder {
     this.#attributes = 0
     this.#topics = []
     this.#topicIndex.clear()
+    this.#copier.forget()
   }
 
   #room(length: number): Buffer {

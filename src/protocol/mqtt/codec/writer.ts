@@ -2,6 +2,7 @@
 // The packets that are sent often: PUBLISH and its acknowledgements. All packets of a connection's loop turn become one buffer.
 //
 // Properties of a PUBLISH, MQTT 5:  subscription identifier* | [message expiry interval] | [topic alias] | [user property 'offset'] | headers as they were received
+import { ByteCopier, copyBytes } from '#base/byte-copier'
 import { type AckType, PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
 import { VARIABLE_INTEGER_MAX, variableIntegerSize, writeVariableInteger } from './variable-integer.ts'
@@ -46,18 +47,20 @@ export interface EncodedPublish {
 
 const ACK_FIRST = Object.freeze({ 4: 0x40, 5: 0x50, 6: 0x62, 7: 0x70 })
 
-/** Below this, copying byte by byte beats a call. */
-const COPY_BY_BYTE_MAX = 48
-
 /** First room of a loop turn's buffer, and the most that is kept as an expectation of the next. */
 const TURN_SIZE_MIN = 64
 const TURN_SIZE_EXPECTED_MAX = 64 * 1024
+
+/** A turn with so many bytes has many messages, or large ones. */
+const BUSY_TURN_SIZE = 512
 
 /** Writes the packets of one connection. Holds no memory between turns. */
 export class PacketWriter {
   #bytes: Buffer = EMPTY
   #at = 0
   #expected = TURN_SIZE_MIN
+  /** Of payloads, in a turn that has many. */
+  #copier: ByteCopier | undefined
 
   /** Bytes written since the last `take`. */
   get size(): number {
@@ -71,7 +74,8 @@ export class PacketWriter {
     const size = 1 + variableIntegerSize(length) + length
     if (size > sizeMax || length > VARIABLE_INTEGER_MAX) return false
     const bytes = this.#room(size)
-    this.#at = writePublish(bytes, this.#at, publish, length, properties)
+    if (this.#at >= BUSY_TURN_SIZE) this.#copier ??= new ByteCopier()
+    this.#at = writePublish(bytes, this.#at, publish, length, properties, this.#copier)
     return true
   }
 
@@ -119,6 +123,7 @@ export class PacketWriter {
     this.#expected = Math.min(TURN_SIZE_EXPECTED_MAX, Math.max(TURN_SIZE_MIN, this.#at, this.#expected >>> 1))
     this.#bytes = EMPTY
     this.#at = 0
+    this.#copier = undefined
     return taken
   }
 
@@ -161,21 +166,28 @@ function remainingLength(publish: OutgoingPublish, properties: number): number {
   return 2 + publish.topic.length + (publish.qos === 0 ? 0 : 2) + section + publish.payloadEnd - publish.payloadStart
 }
 
-function writePublish(bytes: Buffer, from: number, publish: OutgoingPublish, length: number, properties: number): number {
-  const { topic, qos } = publish
+function writePublish(
+  bytes: Buffer,
+  from: number,
+  publish: OutgoingPublish,
+  length: number,
+  properties: number,
+  copier?: ByteCopier,
+): number {
+  const { topic, qos, payload, payloadStart, payloadEnd } = publish
   let at = from
   bytes[at++] = (PACKET.publish << 4) | (publish.dup ? 0x08 : 0) | (qos << 1) | (publish.retain ? 0x01 : 0)
   at = writeVariableInteger(bytes, length, at)
   bytes[at++] = topic.length >>> 8
   bytes[at++] = topic.length
-  at = copyInto(bytes, at, topic, 0, topic.length)
+  at = copyBytes(bytes, at, topic, 0, topic.length)
   if (qos !== 0) {
     bytes[at++] = publish.packetId >>> 8
     bytes[at++] = publish.packetId
   }
   if (properties === 0) bytes[at++] = 0
   else if (properties > 0) at = writeProperties(bytes, at, publish, properties)
-  return copyInto(bytes, at, publish.payload, publish.payloadStart, publish.payloadEnd)
+  return copier?.copy(bytes, at, payload, payloadStart, payloadEnd) ?? copyBytes(bytes, at, payload, payloadStart, payloadEnd)
 }
 
 function writeProperties(bytes: Buffer, from: number, publish: OutgoingPublish, length: number): number {
@@ -194,7 +206,7 @@ function writeProperties(bytes: Buffer, from: number, publish: OutgoingPublish, 
     at = bytes.writeUInt16BE(publish.topicAlias, at)
   }
   if (publish.offset >= 0) at = writeOffset(bytes, at, publish.offset)
-  return copyInto(bytes, at, publish.headers, publish.headersStart, publish.headersEnd)
+  return copyBytes(bytes, at, publish.headers, publish.headersStart, publish.headersEnd)
 }
 
 function writeOffset(bytes: Buffer, from: number, offset: number): number {
@@ -202,14 +214,7 @@ function writeOffset(bytes: Buffer, from: number, offset: number): number {
   let at = from
   bytes[at++] = PROPERTY.userProperty
   at = bytes.writeUInt16BE(OFFSET_NAME.length, at)
-  at = copyInto(bytes, at, OFFSET_NAME, 0, OFFSET_NAME.length)
+  at = copyBytes(bytes, at, OFFSET_NAME, 0, OFFSET_NAME.length)
   at = bytes.writeUInt16BE(digits.length, at)
   return at + bytes.write(digits, at, 'latin1')
-}
-
-function copyInto(bytes: Buffer, to: number, source: Buffer, start: number, end: number): number {
-  const size = end - start
-  if (size > COPY_BY_BYTE_MAX) source.copy(bytes, to, start, end)
-  else for (let at = 0; at < size; at++) bytes[to + at] = source[start + at] as number
-  return to + size
 }
