@@ -11,7 +11,7 @@ import { composeEngine } from '../../../roles/compose/engine.ts'
 import { SimFailure } from '../world.ts'
 import type { EngineSettings } from './engine-configuration.ts'
 import type { FakeMeta } from './fake-meta.ts'
-import { NESTED_FORMAT } from './workload/packed-actor.ts'
+import { NESTED_FORMAT } from './nested-format.ts'
 
 export interface EngineProgram {
   readonly components: readonly Component[]

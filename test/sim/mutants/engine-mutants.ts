@@ -91,7 +91,7 @@ const PLANTED: readonly EngineMutant[] = [
     file: `${LOG}/stripe-machine.js`,
     from: 'this.producers.restore(loaded.producers);',
     to: '',
-    seedFirst: 1,
+    seedFirst: 42,
   },
   {
     name: 'duplicate-of-a-record-in-flight-is-appended',

@@ -2,9 +2,8 @@
 // A producer of packed records that numbers its messages, as Kafka's idempotent producers do: five batches on their way to one log, each sent again until it is acknowledged, and
 // now and then once more after that.
 import type { AppendOutcome } from '#contract/client/engine-client'
-import type { PackedFormat } from '#contract/client/partition-client'
 import { type PackedFields, SEQUENCE_MAX, sequenceAfter } from '#contract/record/packed-record'
-import { RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/record-batch'
 import type { SimRandom } from '../../random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
@@ -13,19 +12,6 @@ import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
 import { drawPayload } from './producer-actor.ts'
 
 const WINDOW = 5
-
-/** The payload of a packed record is a batch of plain ones. */
-export const NESTED_FORMAT: PackedFormat = {
-  unpack: (_log, batch) => {
-    const cursor = new RecordCursor()
-    cursor.reset(batch)
-    cursor.next()
-    const messages = RecordBatch.parse(Buffer.from(batch.bytes.subarray(cursor.payloadStart, cursor.end)))
-    messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
-    return messages
-  },
-  thin: () => 'all',
-}
 
 interface Produced {
   readonly fields: PackedFields
