@@ -9,7 +9,7 @@ export interface PartitionsOfTopic {
   readonly partitions: readonly number[]
 }
 
-export const NO_PARTITIONS: PartitionSet = new Set()
+export const NO_PARTITIONS: ReadonlySet<string> = new Set()
 const TOPIC_ID_LENGTH = 32
 
 export const partitionKey = (topicId: string, partition: number): string => topicId + partition

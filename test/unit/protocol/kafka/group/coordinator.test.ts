@@ -335,7 +335,7 @@ describe('an operator', () => {
     const groups = new OwnGroups(one.side, { ends, search: { firstSince: async () => undefined } })
     const sender = await member(one)
     await commit(one, 40, sender)
-    const { lag, offsets } = await world.settle(groups.describe('g'))
+    const { lag, offsets } = await world.settle(groups.describe(JOIN.groupId))
     assert.deepEqual(
       [lag, offsets.map((row) => [row.partition, row.lag, row.memberId])],
       [
@@ -354,7 +354,7 @@ describe('an operator', () => {
     await world.settle(groups.resetOffsets('g', { to: 'earliest' }))
     assert.equal(await committed(one), 10)
     await world.settle(groups.delete('g'))
-    await assert.rejects(world.settle(groups.describe('g')), { code: ERROR_CODES.notFound })
+    await assert.rejects(world.settle(groups.describe(JOIN.groupId)), { code: ERROR_CODES.notFound })
   })
 
   it('finds the lag of a group in the metrics, until the group is gone', async () => {
