@@ -29,6 +29,8 @@ const CHUNKS_LOOKED_MAX = 512
 const CHUNK_TOPICS_LOOKED_MAX = 16_384
 /** Chunks that a read looks at first: a session takes about as much at a time. */
 const CHUNKS_FIRST = 4
+/** Of a partition, whose readers take a mebibyte at a time. */
+const CHUNKS_FIRST_OF_PARTITION = 20
 /** Chunks whose runs are fetched together at most, as long as their bytes are wanted. */
 const CHUNKS_FETCHED_MAX = 16
 /** Batches of the tail that one read looks at. */
@@ -124,7 +126,7 @@ export class CatchUp {
       const progress = begin(filters, first, bytesMax, recordsMax)
       while (!progress.full && progress.at < this.#log.tail.end && !this.#log.isAbandoned && replacement.count === count) {
         if (progress.at >= this.#log.tail.first) this.#readTail(progress)
-        else await this.#readStored(progress).catch((error: unknown) => this.#unlessMoot(error, count))
+        else await this.#readStored(progress, asStored).catch((error: unknown) => this.#unlessMoot(error, count))
       }
       if (this.#log.isAbandoned) return { batches: [], next: from, atEnd: true, from }
       // Retention, or eviction, may have taken away what lay ahead: then what was found may be incomplete.
@@ -237,7 +239,7 @@ export class CatchUp {
   }
 
   /** Reads the store up to where the tail begins now: everything before that is stored. */
-  async #readStored(progress: Progress): Promise<void> {
+  async #readStored(progress: Progress, asStored: boolean): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has nothing before its tail')
     const to = this.#log.tail.first
     const topics = stored.dictionary.select(progress.filters, progress.at, TOPICS_MAX)
@@ -247,6 +249,8 @@ export class CatchUp {
       progress.at = to
       return
     }
+    // Who reads one topic as it is stored reads a partition, where every chunk is wanted: one look at the store finds all that are needed.
+    if (asStored && progress.filters.exact.size === 1) return await this.#readChunks(progress, to, false, CHUNKS_FIRST_OF_PARTITION)
     const chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
     if (chunk !== undefined) this.#recent.add(chunk)
     if (isDense(topics, chunk)) {
@@ -270,13 +274,13 @@ export class CatchUp {
   }
 
   /** Goes through the chunks, and reads those that have a matching topic. `whileDense`: not past a stretch of which most chunks have none. */
-  async #readChunks(progress: Progress, to: Position, whileDense: boolean): Promise<void> {
+  async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has no chunks')
     this.#chose('chunks')
     const wanted: Wanted = { filters: progress.filters, from: progress.at, to }
     let from = this.#recent.at(progress.at)?.base ?? (await stored.log.chunkBaseAt(progress.at))
     let topicsLooked = 0
-    for (let looked = 0, limit = CHUNKS_FIRST; ; limit = Math.min(2 * limit, CHUNKS_LOOKED_MAX - looked)) {
+    for (let looked = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_LOOKED_MAX - looked)) {
       const chunks = await stored.log.chunks(from, to, limit)
       let wantedChunks = 0
       for (let at = 0; at < chunks.length; ) {
