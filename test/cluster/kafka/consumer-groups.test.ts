@@ -102,19 +102,24 @@ describe('a consumer group', () => {
         autocommit: true,
       })
       stream.on('data', ({ value }) => read.add(String(value)))
-      return consumer
+      const close = (): Promise<void> => {
+        // A fetch that is about to begin fails when its consumer is closed.
+        stream.on('error', () => {})
+        return consumer.close(true)
+      }
+      return { close }
     }
     const [first, second] = [await start(), await start()]
     try {
       await until(t.signal, async () => (await shares('modern')) === '2,2')
       await send('a')
       await until(t.signal, async () => (await committed('modern')) === '1,1,1,1')
-      await first.close(true)
+      await first.close()
       await until(t.signal, async () => (await shares('modern')) === '4')
       await send('b')
       await until(t.signal, () => read.size === 8)
     } finally {
-      await Promise.all([first.close(true), second.close(true)])
+      await Promise.all([first.close(), second.close()])
     }
   })
 

@@ -130,7 +130,8 @@ export class GroupNode {
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
     this.#services = groupServices(this.side)
     const may = (name: string): boolean => !this.denied.has(name)
-    const rights = { sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
+    const grants = (name: string) => ({ read: may(name), write: may(name) })
+    const rights = { grants, sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
     const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }
     this.#caller = { ...connection, rights, whenClosed: () => () => {}, close: () => {}, refused: () => {} }
   }
