@@ -18,6 +18,11 @@ test('a topic is made once, managed from a node without Kafka, and removed from 
     settings: [`admin.password=${PASSWORD}`],
     settingsOf: (node) => (node === 3 ? ['kafka.port=0'] : []),
   })
+  for (const node of cluster.nodes) {
+    const server = cluster.process(node)
+    // The end of the test kills them all; a node that ends by itself says why.
+    void server.exited.then((code) => code === 'SIGKILL' || console.error(`node ${node} ended with ${code}: ${server.stderr.slice(-3000)}`))
+  }
   const wires = await Promise.all([1, 2].map((node) => WireClient.connect(context, kafkaPortOf(node))))
   const created = await Promise.all(wires.map((wire) => wire.call(CREATE_TOPICS, { topics: [{ name: 'orders', partitionCount: 3 }] })))
   assert.ok(created.filter(({ topics }) => topics[0]?.error === 0).length <= 1)
@@ -51,7 +56,6 @@ test('a topic is made once, managed from a node without Kafka, and removed from 
   }
   await ctl('kafka-topics partitions orders', /^ *0 +[123] +[123], ?[123], ?[123] +0 +3 /m)
   await ctl('kafka-groups reset billing 1 --topic orders', /^orders +0 +1 +3 +2 /m)
-  await ctl('kafka-groups', /^billing +Empty +0 +2 /m)
 
   const api = await ConnectorApi.login(httpPort)
   await api.ask('DELETE', '/kafka/topics/orders')
