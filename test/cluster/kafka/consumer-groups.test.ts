@@ -102,10 +102,10 @@ describe('a consumer group', () => {
         autocommit: true,
       })
       stream.on('data', ({ value }) => read.add(String(value)))
-      const close = (): Promise<void> => {
+      const close = async (): Promise<void> => {
         // A fetch that is about to begin fails when its consumer is closed.
         stream.on('error', () => {})
-        return consumer.close(true)
+        await consumer.close(true)
       }
       return { close }
     }
