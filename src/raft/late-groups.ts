@@ -60,6 +60,9 @@ const FAREWELL_TICKS = 1
 /** With more shared groups than this, those at rest send fewer heartbeats; but so many come within an election timeout in any case (D-817). */
 const GROUPS_OF_HEARTBEAT = 128
 const HEARTBEATS_OF_TIMEOUT_MIN = 2.5
+/** The votes of many groups wait for the disk behind each other, so their elections may take longer: one timeout more for so many groups (D-818). */
+const GROUPS_OF_BACKOFF = 16
+const BACKOFF_MAX = 32
 
 export class LateGroups {
   /** Of the host: those of groups with a store of their own come and go here. */
@@ -113,6 +116,7 @@ export class LateGroups {
     return {
       ...usual,
       restingHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#shared.size / GROUPS_OF_HEARTBEAT)),
+      backoffMax: () => Math.min(BACKOFF_MAX, Math.ceil(this.#shared.size / GROUPS_OF_BACKOFF)),
     }
   }
 

@@ -13,6 +13,7 @@ export type DrawTimeout = () => number
 export class Election {
   readonly #node: NodeId
   readonly #drawTimeout: DrawTimeout
+  readonly #backoffMax: () => number
   #role: Role = 'follower'
   #term: Term
   /** Who got this replica's vote in `term`; given once. */
@@ -21,14 +22,18 @@ export class Election {
   readonly #votes = new Map<NodeId, boolean>()
   /** Drawn when it is first asked for: who waits for nobody draws nothing. */
   #timeoutTicks: number | undefined
+  /** The timeout is the short one that follows the loss of a leader. */
+  #isHurried = false
   #elapsedTicks = 0
+  #termsWithoutLeader = 0
 
-  constructor(node: NodeId, term: Term, vote: NodeId, drawTimeout: DrawTimeout) {
+  constructor(node: NodeId, term: Term, vote: NodeId, drawTimeout: DrawTimeout, backoffMax = (): number => 1) {
     assert(Number.isSafeInteger(term) && term >= 0, 'a term is a safe, non-negative integer')
     this.#node = node
     this.#term = term
     this.#vote = vote
     this.#drawTimeout = drawTimeout
+    this.#backoffMax = backoffMax
   }
 
   get role(): Role {
@@ -56,7 +61,8 @@ export class Election {
   /** Whether it is time to stand for election. */
   get isTimedOut(): boolean {
     this.#timeoutTicks ??= this.#drawTimeout()
-    return this.#elapsedTicks >= this.#timeoutTicks
+    const backoff = this.#termsWithoutLeader < 2 ? 1 : Math.min(2 ** (this.#termsWithoutLeader - 1), this.#backoffMax())
+    return this.#elapsedTicks >= this.#timeoutTicks * backoff
   }
 
   tick(): void {
@@ -79,6 +85,7 @@ export class Election {
     assert(this.#role === 'follower', 'only a follower has a leader to lose')
     this.#leader = NODE_NONE
     this.#timeoutTicks = this.#elapsedTicks + ticks
+    this.#isHurried = true
   }
 
   /** Gives up its role in this term: it has lost, or leads no more. */
@@ -92,7 +99,8 @@ export class Election {
     assert(this.#role !== 'leader' && (this.#leader === NODE_NONE || this.#leader === leader), 'a term has one leader')
     if (this.#role !== 'follower') this.#become('follower')
     this.#leader = leader
-    this.#elapsedTicks = 0
+    this.#termsWithoutLeader = 0
+    this.#waitAnew()
   }
 
   /** Asks for votes in the next term without opening it. Term and vote stay as they are. */
@@ -119,7 +127,7 @@ export class Election {
   grant(candidate: NodeId): void {
     assert(this.canVoteFor(candidate), 'a vote is given once in a term')
     this.#vote = candidate
-    this.#elapsedTicks = 0
+    this.#waitAnew()
   }
 
   /** A voter's first answer is the one that counts. */
@@ -133,6 +141,14 @@ export class Election {
     assert(this.#role === 'candidate', 'only a candidate becomes leader')
     this.#become('leader')
     this.#leader = this.#node
+    this.#termsWithoutLeader = 0
+  }
+
+  /** Somebody has taken the place of a leader that was lost, or is about to: that one has a whole timeout. */
+  #waitAnew(): void {
+    this.#elapsedTicks = 0
+    if (this.#isHurried) this.#timeoutTicks = undefined
+    this.#isHurried = false
   }
 
   #open(term: Term, vote: NodeId): void {
@@ -140,6 +156,7 @@ export class Election {
     this.#term = term
     this.#vote = vote
     this.#leader = NODE_NONE
+    this.#termsWithoutLeader++
   }
 
   #become(role: Role): void {
@@ -147,5 +164,6 @@ export class Election {
     this.#votes.clear()
     this.#elapsedTicks = 0
     this.#timeoutTicks = undefined
+    this.#isHurried = false
   }
 }

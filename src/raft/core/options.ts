@@ -24,6 +24,8 @@ export interface RaftTiming {
   readonly heartbeatTicks: number
   /** In place of `heartbeatTicks` while the group has nothing to do; well below `electionTicks`. Asked at every tick. */
   readonly restingHeartbeatTicks?: () => number
+  /** Each further term that passes without a leader doubles the time for which one is waited, up to this factor; 1 without it. Asked at every tick. */
+  readonly backoffMax?: () => number
 }
 
 export interface RaftCoreOptions {

@@ -74,7 +74,7 @@ export class RaftCore {
     assert(log.lastTerm <= hardState.term, 'no entry is of a later term than the replica')
     const membership = new Membership(node, start, applied, confEntries)
     const drawTimeout = (): number => random(timing.electionTicks, 2 * timing.electionTicks - 1)
-    const election = new Election(node, hardState.term, hardState.vote, drawTimeout)
+    const election = new Election(node, hardState.term, hardState.vote, drawTimeout, timing.backoffMax)
     const outbox = this.#outbox
     const answer = (message: Message): void => this.#answer(message)
     const replication = new Replication({ node, log, membership, outbox, limits, skipsAhead })

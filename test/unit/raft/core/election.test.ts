@@ -52,3 +52,37 @@ test('terms never go back, and roles change only as they may (R10)', () => {
   assert.throws(() => election.lead(), /only a candidate/)
   assert.throws(() => election.count(1, true, THREE), /only a candidate/)
 })
+
+/** Ticks until it is time to stand. */
+function ticksToTimeout(election: Election): number {
+  let ticks = 0
+  for (; !election.isTimedOut; ticks++) election.tick()
+  return ticks
+}
+
+test('terms that pass without a leader double the timeout up to a limit, and a leader ends that', () => {
+  const election = new Election(
+    1,
+    0,
+    0,
+    () => 10,
+    () => 4,
+  )
+  const timeouts = [1, 2, 3, 4].map(() => {
+    election.campaign()
+    return ticksToTimeout(election)
+  })
+  election.acceptLeader(2)
+  assert.deepEqual([...timeouts, ticksToTimeout(election)], [10, 20, 40, 40, 10])
+})
+
+test('the hurry after the loss of a leader ends with a vote for another one, or with the next leader', () => {
+  for (const end of [(election: Election) => election.grant(3), (election: Election) => election.acceptLeader(3)]) {
+    const election = new Election(1, 1, 0, () => 10)
+    election.acceptLeader(2)
+    election.loseLeader(2)
+    election.follow(2)
+    end(election)
+    assert.equal(ticksToTimeout(election), 10)
+  }
+})
