@@ -38,7 +38,7 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
     min: 1,
     max: 16_384,
     reload: true,
-    text: 'Partitions of all topics in the cluster, views not counted. One that was produced to takes 50 to 100 KiB of memory and an open file on each node.',
+    text: 'Partitions of all topics in the cluster, views not counted. One that was produced to takes 60 to 120 KiB of memory on each node, and some milliseconds of each start and stop.',
   }),
   batchBytesMax: size({
     default: '1025KiB',
