@@ -58,12 +58,16 @@ interface Entry {
 
 interface Connection {
   readonly guard: SequenceGuard
-  /** Resolves when all requests so far are appended; undefined when they are. */
+  /** Requests whose batches are not all with their logs yet. */
+  unappended: number
+  /** Resolves when all requests so far are appended. */
   last: Promise<void> | undefined
 }
 
 /** Kafka's timeout is for replicas only, so clients that want no replicas may name a very short one. Here the write to the disk is inside it. */
 const TIMEOUT_MS = { min: 5_000, max: 300_000 } as const
+/** A request may have thousands of batches, and some have to be decompressed: after this time the others wait for the next turn of the loop. */
+const TURN_MS_MAX = 5
 const EMPTY = Buffer.alloc(0)
 
 export class ProduceService {
@@ -109,16 +113,10 @@ export class ProduceService {
     if (this.#parts.standing?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
     const isReady =
       !this.#parts.alarms.isRaised && entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
-    if (isReady && connection.last === undefined) return new Promise((resolve) => this.#appendAll(entries, call, resolve))
     const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, call.caller, expired), expired])
+    const due = isReady && connection.unappended === 0 ? undefined : Promise.all([connection.last, prepared])
     return new Promise((resolve, reject) => {
-      const last: Promise<void> = Promise.all([connection.last, prepared])
-        .then(() => {
-          if (connection.last === last) connection.last = undefined
-          this.#appendAll(entries, call, resolve)
-        })
-        .catch(reject)
-      connection.last = last
+      connection.last = this.#appendAll(entries, call, due, resolve).catch(reject)
     })
   }
 
@@ -141,20 +139,29 @@ export class ProduceService {
     await Promise.all(creations)
   }
 
-  #appendAll(entries: readonly Entry[], call: Call, done: () => void): void {
-    const { guard } = this.#connectionOf(call.caller)
+  /** Begins at once, or when `due` resolves. Resolves when all entries are with their logs or refused; `done` is called when all have their result. */
+  async #appendAll(entries: readonly Entry[], call: Call, due: Promise<unknown> | undefined, done: () => void): Promise<void> {
+    const { clock } = this.#parts.ports
+    const connection = this.#connectionOf(call.caller)
     let left = entries.length + 1
     const settle = (): void => {
       if (--left === 0) done()
     }
+    connection.unappended++
+    if (due !== undefined) await due
+    let beganMs = clock.monotonic()
     for (const entry of entries) {
-      const numbering = numberingOf(entry.batch)
-      const isInOrder = guard.admits(entry.name, entry.index, numbering)
+      if (clock.monotonic() - beganMs > TURN_MS_MAX) {
+        await new Promise<void>((resolve) => clock.after(0, resolve))
+        beganMs = clock.monotonic()
+      }
+      const isInOrder = connection.guard.admits(entry.name, entry.index, numberingOf(entry.batch))
       const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, call, settle) : OVERTAKING)
       if (refusal === undefined) continue
       this.#refuse(entry, refusal, call.caller)
       settle()
     }
+    connection.unappended--
     settle()
   }
 
@@ -216,7 +223,7 @@ export class ProduceService {
   #connectionOf(caller: Caller): Connection {
     let connection = this.#connections.get(caller)
     if (connection === undefined) {
-      connection = { guard: new SequenceGuard(), last: undefined }
+      connection = { guard: new SequenceGuard(), unappended: 0, last: undefined }
       this.#connections.set(caller, connection)
     }
     return connection

@@ -24,6 +24,8 @@ function rig(filter?: string) {
   const logs = new FakeLogs(filter)
   const caller = new FakeCaller()
   const alarm = new PublisherHold()
+  /** What each append takes. */
+  const cost = { ms: 0 }
   const standing = { hasMetadata: true }
   /** Values that were handed to the logs, in order. */
   const appended: (string | null)[] = []
@@ -36,6 +38,7 @@ function rig(filter?: string) {
     cursor.next()
     appended.push(...messagesIn(batch.bytes.subarray(cursor.payloadStart, cursor.end)).map(({ value }) => value))
     answers.push(done)
+    clock.nowMs += cost.ms
   }
   const makeLog = (index: number): LogId => {
     logs.logs.set(index, { first: 0, end: 0, batches: [] })
@@ -58,7 +61,7 @@ function rig(filter?: string) {
     await settled(clock)
     for (const done of answers.splice(0)) done(outcome)
   }
-  return { clock, logs, caller, alarm, standing, appended, waits, makeLog, send, answerAll }
+  return { service, cost, clock, logs, caller, alarm, standing, appended, waits, makeLog, send, answerAll }
 }
 
 const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
@@ -172,4 +175,17 @@ test('with acks=0 there is no answer, and a failure ends the connection', async 
   await answerAll()
   assert.deepEqual([await stored, caller.isClosed], [undefined, false])
   assert.deepEqual([await send(Buffer.from('no batch'), { acks: 0 }), caller.isClosed], [undefined, true])
+})
+
+test('a request with many costly batches lets others run between them, and is not overtaken', async () => {
+  const { service, cost, clock, caller, send, appended } = rig()
+  cost.ms = 4
+  const partitions = [...'abc'].map((value) => ({ index: 0, records: sentBatch([value]) }))
+  void service.answer({ transactionalId: null, acks: -1, timeoutMs: TIMEOUT_MS, topics: [{ name: 'orders', partitions }] }, caller.call(11))
+  void send(sentBatch(['d']))
+  await settled(clock)
+  assert.deepEqual(appended, ['a', 'b'])
+  clock.pass(0)
+  await settled(clock)
+  assert.deepEqual(appended, ['a', 'b', 'c', 'd'])
 })
