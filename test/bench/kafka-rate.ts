@@ -64,7 +64,7 @@ async function rateOf(node: KafkaNode, bytes: number, work: () => Promise<unknow
 
 async function measureThroughput(context: TestLife, node: KafkaNode, megabytes: number, codec: string): Promise<void> {
   const plain = sentBatch(Array.from({ length: BATCH_RECORDS }, record))
-  const batch = codec === 'lz4' ? compressed(plain, CODEC.lz4, (input) => execFileSync('lz4', ['-c', '-B4'], { input })) : plain
+  const batch = codec === 'lz4' ? compressed(plain, CODEC.lz4, (input) => execFileSync('lz4', ['-cq', '-B4'], { input })) : plain
   const count = Math.ceil((megabytes * 1e6) / (BATCH_RECORDS * RECORD_BYTES))
   const bytes = count * BATCH_RECORDS * RECORD_BYTES
   const producers = await Promise.all(Array.from({ length: PRODUCERS }, () => WireClient.connect(context, node.kafkaPort)))

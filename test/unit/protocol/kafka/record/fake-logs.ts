@@ -39,7 +39,8 @@ export class FakeCaller implements Caller {
 
   constructor() {
     const may = (): boolean => this.isAllowed
-    this.rights = { sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
+    const grants = () => ({ read: may(), write: may() })
+    this.rights = { grants, sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
   }
 
   call(version: number): Call {
