@@ -241,6 +241,8 @@ export class Scrubber {
 
   /** Verifies a chunk and notes what it finds. Whether there is damage. */
   async #look(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
+    // The files of a log that was removed since its chunks were listed are closed, or about to be.
+    if (!this.#machines.includes(machine)) return false
     const { log, dictionary } = must(machine.stored, 'only stored logs are scrubbed')
     const { entries, replacement } = machine
     const { count } = replacement

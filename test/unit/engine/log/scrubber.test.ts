@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { FileScrub, ScrubbedPlaces } from '#engine'
 import { damageEntry, damageRecordsOf, damageReference } from '../damaged-records.ts'
 import { EngineNode, STORED_LOGS, settled } from '../engine-node.ts'
+import { partitionOf, produce } from '../service/partition/partition-node.ts'
 
 const RATE = 1 << 20
 const ROUND_MS = 60_000
@@ -94,6 +97,28 @@ describe('scrubber of segment logs', () => {
     await rounds(node)
     const [range] = node.engine.storage()[SEGMENT_LOG]?.damaged ?? []
     assert.deepEqual({ ...range, topics: [...(range?.topics ?? [])].sort() }, { log: SEGMENT_LOG, from: 2, to: 5, topics: ['b', 'c'] })
+  })
+
+  test('a log that is removed while a round rests between its chunks is read no further', async () => {
+    const node = await EngineNode.start({ tailBytes: 0, scrubRate: 100 })
+    const partition = partitionOf('orders', 0)
+    const log = await node.engine.partitions.create(partition, undefined)
+    for (let chunk = 0; chunk < 3; chunk++) {
+      await produce(node, log, { count: 10, bytes: 10_000 })
+      await node.flush()
+    }
+    const group = node.group(log)
+    const read = group.read.bind(group)
+    let reads = 0
+    group.read = async (...range) => {
+      if (!node.groups.has(log)) throw new PlatformError(ERROR_CODES.stopping, 'the log is closed')
+      reads++
+      return await read(...range)
+    }
+    while (reads === 0) await node.clock.pass(1000)
+    await node.engine.partitions.remove(partition)
+    await rounds(node, 30)
+    assert.deepEqual(node.crashes, [])
   })
 
   test('a damaged reference is found too', async () => {
