@@ -6,7 +6,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Consumer } from '@platformatic/kafka'
 import kafkajs from 'kafkajs'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
-import { FIND_COORDINATOR, HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from '../../../src/protocol/kafka/group/message/member-messages.ts'
+import {
+  CONSUMER_GROUP_HEARTBEAT,
+  FIND_COORDINATOR,
+  HEARTBEAT,
+  JOIN_GROUP,
+  LEAVE_GROUP,
+  SYNC_GROUP,
+} from '../../../src/protocol/kafka/group/message/member-messages.ts'
 import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import type { TestLife } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
@@ -121,6 +128,29 @@ describe('a consumer group', () => {
     } finally {
       await Promise.all([first.close(), second.close()])
     }
+  })
+
+  it('of the consumer protocol loses the members that an admin client removes', PATIENT, async (t) => {
+    const node = await startKafkaNode(t)
+    await operator(t, node.bootstrap)
+    const client = await WireClient.connect(t, node.kafkaPort)
+    const joining = { groupId: 'g', epoch: 0, rebalanceTimeoutMs: 60_000, topicNames: ['orders'], owned: [] }
+    const join = (memberId: string, instanceId: string | null) =>
+      client.call(CONSUMER_GROUP_HEARTBEAT, { ...joining, memberId, instanceId })
+    await until(t.signal, async () => (await join('a', 'static')).error === KAFKA_ERROR.none)
+    await join('b', null)
+    const members = [
+      { memberId: 'b', instanceId: 'static' },
+      { memberId: '', instanceId: 'static' },
+      { memberId: 'b', instanceId: null },
+      { memberId: '', instanceId: 'unknown' },
+    ]
+    const left = await client.call(LEAVE_GROUP, { groupId: 'g', members })
+    assert.deepEqual(
+      left.members.map(({ error }) => error),
+      [KAFKA_ERROR.fencedInstanceId, 0, 0, KAFKA_ERROR.unknownMemberId],
+    )
+    assert.deepEqual((await join('c', null)).assignment?.topics[0]?.partitions, PARTITIONS)
   })
 
   it('keeps its generation and offsets when its coordinator is killed', PATIENT, async (t) => {

@@ -117,8 +117,7 @@ export class ConsumerGroup implements Membership {
   heartbeat(heartbeat: ConsumerHeartbeat, rules: HeartbeatRules, nowMs: number): HeartbeatAnswer {
     const { memberId, instanceId, epoch, owned } = heartbeat
     const isJoining = epoch === EPOCH.joining
-    const namesake = instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
-    const known = namesake ?? this.#members.get(memberId)
+    const known = this.#find(memberId, instanceId)
     const error = isJoining ? this.#checkJoin(memberId, known, rules) : checkHeartbeat(heartbeat, known)
     if (error !== KAFKA_ERROR.none) return withoutAssignment(error, 0)
     if (known !== undefined && epoch < 0) return this.#leave(known, epoch, nowMs + rules.sessionTimeoutMs)
@@ -141,6 +140,15 @@ export class ConsumerGroup implements Membership {
     const isKnown = !saysAll && epoch === member.epoch && member.assigned === before && member.revoking.size === 0
     const assignment = isKnown && (owned === null || isSameSet(owned, before)) ? undefined : member.assigned
     return { error, epoch: member.epoch, assignment, isWaiting: member.revoking.size === 0 && !this.#hasArrived(member) }
+  }
+
+  leave({ memberId, instanceId }: Omit<Sender, 'generation'>): KafkaError {
+    const member = this.#find(memberId, instanceId)
+    if (member === undefined) return KAFKA_ERROR.unknownMemberId
+    if (memberId !== '' && memberId !== member.id) return KAFKA_ERROR.fencedInstanceId
+    this.#remove(member)
+    this.#retarget()
+    return KAFKA_ERROR.none
   }
 
   checkCommit({ memberId, generation }: Sender): KafkaError {
@@ -171,6 +179,11 @@ export class ConsumerGroup implements Membership {
 
   /** No request waits in such a group. */
   abandon(): void {}
+
+  #find(memberId: string, instanceId: string | null): ConsumerMember | undefined {
+    const namesake = instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
+    return namesake ?? this.#members.get(memberId)
+  }
 
   #checkJoin(memberId: string, known: ConsumerMember | undefined, rules: HeartbeatRules): KafkaError {
     if (known === undefined) return this.size < rules.membersMax ? KAFKA_ERROR.none : KAFKA_ERROR.groupMaxSizeReached

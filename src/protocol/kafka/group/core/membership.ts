@@ -46,6 +46,8 @@ export interface Membership {
   readonly dueMs: number
   /** Returns the ids of the members that were removed for being late. */
   tick(nowMs: number): readonly string[]
+  /** Removes a member at once. Tools name a static member by its instance id alone. */
+  leave(leaver: Omit<Sender, 'generation'>, nowMs: number): KafkaError
   /** Why the sender may not commit offsets now; 0 when it may. */
   checkCommit(sender: Sender, nowMs: number): KafkaError
   /** Undefined when the members are no consumers, or their subscriptions can't be read. */

@@ -118,6 +118,7 @@ function sync(side: GroupSide, request: RequestOf<typeof SYNC_GROUP>, call: Call
 
 type Left = ResponseOf<typeof LEAVE_GROUP>
 
+/** Also for groups of the consumer protocol: admin clients remove the members of both kinds by this request. */
 function leave(side: GroupSide, request: RequestOf<typeof LEAVE_GROUP>, call: Call): Left | Promise<Left> {
   const isBatched = call.version >= 3
   const leavers = isBatched ? request.members : [{ memberId: request.memberId, instanceId: null }]
@@ -125,11 +126,11 @@ function leave(side: GroupSide, request: RequestOf<typeof LEAVE_GROUP>, call: Ca
     const members = leavers.map((leaver) => ({ ...leaver, error: errorOf(leaver) }))
     return { error: isBatched ? KAFKA_ERROR.none : (members[0]?.error ?? KAFKA_ERROR.none), members }
   }
-  const found = async (group: HeldGroup, members: ClassicGroup): Promise<Left> => {
-    const left = group.step((nowMs) => outcome((leaver) => members.leave(leaver, nowMs)))
+  const found = async (group: HeldGroup): Promise<Left> => {
+    const left = group.step((nowMs) => outcome((leaver) => group.members.leave(leaver, nowMs)))
     return (await group.saved()) ? left : { error: KAFKA_ERROR.notCoordinator }
   }
-  return inClassic(side, request.groupId, call, found, (error) =>
+  return asMember(side, { caller: call.caller, groupId: request.groupId, access: 'find' }, found, (error) =>
     error === KAFKA_ERROR.unknownMemberId ? outcome(() => error) : { error },
   )
 }
