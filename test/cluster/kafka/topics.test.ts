@@ -10,7 +10,12 @@ import { INCREMENTAL_ALTER_CONFIGS } from '../../../src/protocol/kafka/topic/req
 import { CREATE_PARTITIONS, CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { DELETE_RECORDS } from '../../../src/protocol/kafka/topic/request/delete-records.ts'
 import { DELETE_TOPICS } from '../../../src/protocol/kafka/topic/request/delete-topics.ts'
-import { DESCRIBE_CLUSTER, DESCRIBE_LOG_DIRS } from '../../../src/protocol/kafka/topic/request/describe-cluster.ts'
+import {
+  DESCRIBE_CLIENT_QUOTAS,
+  DESCRIBE_CLUSTER,
+  DESCRIBE_LOG_DIRS,
+  LIST_TRANSACTIONS,
+} from '../../../src/protocol/kafka/topic/request/describe-cluster.ts'
 import { DESCRIBE_CONFIGS } from '../../../src/protocol/kafka/topic/request/describe-configs.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
@@ -199,6 +204,12 @@ describe('topics on one node', () => {
     await send('delete', 3)
     while ((await admin.fetchTopicOffsets('delete'))[0]?.low !== '3') await pause(100)
     assert.equal((await admin.fetchTopicOffsets('compact'))[0]?.low, '0')
+  })
+
+  it('tells tools that there are no quotas and no transactions', async () => {
+    const { error, quotas } = await wire.call(DESCRIBE_CLIENT_QUOTAS, { components: [{ entityType: 'user', matchType: 2, match: null }] })
+    const listed = await wire.call(LIST_TRANSACTIONS, { states: ['Ongoing'], producerIds: [] })
+    assert.deepEqual([error, quotas, listed.error, listed.transactions], [0, [], 0, []])
   })
 
   it('removes the logs of a deleted topic, and begins anew under its name', async () => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What tools ask about the cluster and its brokers: DescribeCluster, DescribeLogDirs, ListPartitionReassignments.
+// What tools ask about the cluster and its brokers: DescribeCluster, DescribeLogDirs, and the lists that are always empty here.
 import { api } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, int64, list, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
@@ -57,6 +57,24 @@ export const LIST_PARTITION_REASSIGNMENTS = api(
   },
 )
 
+export const DESCRIBE_CLIENT_QUOTAS = api(
+  { name: 'DescribeClientQuotas', key: 48, versions: [0, 1], flexibleFrom: 1 },
+  { components: list({ entityType: string, matchType: int8, match: nullableString }), isStrict: bool.or(false) },
+  // No quota is ever written, so its fields are left out.
+  { throttleMs: int32.or(0), error: int16.or(KAFKA_ERROR.none), message: nullableString.or(null), quotas: list({}) },
+)
+
+export const LIST_TRANSACTIONS = api(
+  { name: 'ListTransactions', key: 66, versions: [0, 1], flexibleFrom: 0 },
+  { states: array(string), producerIds: array(int64), durationMsMin: int64.since(1, -1) },
+  {
+    throttleMs: int32.or(0),
+    error: int16.or(KAFKA_ERROR.none),
+    unknownStates: array(string).or([]),
+    transactions: list({ transactionalId: string, producerId: int64, state: string }),
+  },
+)
+
 export const describeClusterService = ({ brokers }: TopicSide): Service =>
   serve(DESCRIBE_CLUSTER, ({ wantsOperations, endpointType }, { caller }) => {
     const { clusterId } = brokers
@@ -87,3 +105,9 @@ export const describeLogDirsService = ({ context, topics, brokers, places }: Top
 
 /** Kafka clients can't start one. kafka-topics asks whenever it describes a topic. */
 export const listPartitionReassignmentsService = (): Service => serve(LIST_PARTITION_REASSIGNMENTS, () => ({ topics: [] }))
+
+/** Nobody can set a quota. kafka-configs and consoles list them, and show an error where the request is unknown. */
+export const describeClientQuotasService = (): Service => serve(DESCRIBE_CLIENT_QUOTAS, () => ({ quotas: [] }))
+
+/** Nobody can begin a transaction. */
+export const listTransactionsService = (): Service => serve(LIST_TRANSACTIONS, () => ({ transactions: [] }))

@@ -6,7 +6,13 @@ import { alterConfigsService, incrementalAlterConfigsService } from './alter-con
 import { createPartitionsService, createTopicsService } from './create-topics.ts'
 import { deleteRecordsService } from './delete-records.ts'
 import { deleteTopicsService } from './delete-topics.ts'
-import { describeClusterService, describeLogDirsService, listPartitionReassignmentsService } from './describe-cluster.ts'
+import {
+  describeClientQuotasService,
+  describeClusterService,
+  describeLogDirsService,
+  listPartitionReassignmentsService,
+  listTransactionsService,
+} from './describe-cluster.ts'
 import { describeConfigsService } from './describe-configs.ts'
 import { metadataService } from './metadata.ts'
 
@@ -22,4 +28,6 @@ export const topicServices = (side: TopicSide): readonly Service[] => [
   describeClusterService(side),
   describeLogDirsService(side),
   listPartitionReassignmentsService(),
+  describeClientQuotasService(),
+  listTransactionsService(),
 ]
