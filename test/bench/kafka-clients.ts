@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+// Real Kafka clients, each with its own defaults and all its codecs, produce and consume in a group that grows and shrinks, while each node is killed in turn and started again.
+//
+//   node dist/test/bench/kafka-clients.js [--nodes 1|3] [--down SECONDS] [--tuned] [--set KEY=VALUE] [CLIENT…]
+//
+// The table says what was lost or repeated, and for how long a partition took no message ("producer s") or gave none to the group ("group s"). On one node these pauses
+// include the time in which it is down. --tuned gives the libraries of Node.js the settings that docs/kafka.md advises. It ends with 1 when messages are lost, doubled or
+// out of order, or a client does not go on.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import kafkajs, { type Admin } from 'kafkajs'
+import { messageOf } from '#base/error'
+import { startKafkaCluster, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
+import { CONFLUENT_PROGRAM, KAFKA_PYTHON_PROGRAM, PARTITIONS, SteadyClients } from '../cluster/kafka/steady-clients.ts'
+import type { TestLife } from '../cluster/server-process.ts'
+import { isSafe, type Verdict, verdictOf } from './kafka/verdict.ts'
+
+const ALL_CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
+/** `program`: undefined for those of `steady-program.ts`. */
+const CLIENTS: Readonly<Record<string, { readonly program?: readonly string[]; readonly codecs: readonly string[] }>> = {
+  kcat: { codecs: ALL_CODECS },
+  'kafka-python': { program: KAFKA_PYTHON_PROGRAM, codecs: ALL_CODECS },
+  'confluent-kafka': { program: CONFLUENT_PROGRAM, codecs: ALL_CODECS },
+  kafkajs: { codecs: ['none', 'gzip'] },
+  platformatic: { codecs: platformaticCodecs() },
+  'platformatic-consumer': { codecs: platformaticCodecs() },
+}
+const NODE_PROGRAM = fileURLToPath(new URL('kafka/steady-program.js', import.meta.url))
+/** Pauses are measured no finer than this. */
+const ROUND_MS = 500
+/** Longer than the longest session that one of the clients asks for. */
+const PATIENCE_MS = 90_000
+/** In which members hear of a change of their group. */
+const SETTLE_MS = 6_000
+
+/** It takes zstd from Node.js. */
+function platformaticCodecs(): readonly string[] {
+  return ALL_CODECS.filter((codec) => codec !== 'zstd' || 'zstd' in process.versions)
+}
+
+interface Nodes {
+  readonly bootstrap: string
+  /** Kills the node of this turn; resolves with what starts it again. */
+  kill(turn: number): Promise<() => Promise<void>>
+}
+
+async function startNodes(context: TestLife, count: string, settings: readonly string[]): Promise<Nodes> {
+  if (count === '1') {
+    let node = await startKafkaNode(context, { settings })
+    const again = async (): Promise<void> => {
+      node = await node.again()
+    }
+    return { bootstrap: node.bootstrap, kill: () => node.process.kill().then(() => again) }
+  }
+  const { cluster, bootstrap } = await startKafkaCluster(context, { settings })
+  const kill: Nodes['kill'] = async (turn) => {
+    await cluster.process(turn).kill()
+    return async () => await (await cluster.spawn(turn)).untilReady()
+  }
+  return { bootstrap, kill }
+}
+
+async function withAdmin<Result>(bootstrap: string, work: (admin: Admin) => Promise<Result>): Promise<Result> {
+  const admin = new kafkajs.Kafka({ brokers: bootstrap.split(','), logLevel: kafkajs.logLevel.NOTHING }).admin()
+  await admin.connect()
+  return await work(admin).finally(() => admin.disconnect())
+}
+
+/** A client that fails, or takes too long, is said and not waited for again. */
+async function withEach(running: Map<string, SteadyClients>, step: string, work: (clients: SteadyClients) => Promise<void>): Promise<void> {
+  const beganMs = performance.now()
+  const late = sleep(PATIENCE_MS, 'it does not go on', { ref: false })
+  const times = [...running].map(async ([name, clients]) => {
+    const failure = await Promise.race([work(clients).catch(messageOf), late])
+    if (failure !== undefined) running.delete(name)
+    return `${name} ${failure ?? `${((performance.now() - beganMs) / 1000).toFixed(1)} s`}`
+  })
+  console.error(`${step}: ${(await Promise.all(times)).join(', ')}`)
+}
+
+async function disturb(nodes: Nodes, running: Map<string, SteadyClients>, downMs: number): Promise<void> {
+  await withEach(running, 'at the start', (clients) => clients.goOn())
+  for (const turn of [1, 2, 3]) {
+    for (const clients of running.values()) clients.changeGroup(turn === 1 ? 'join' : 'leave')
+    await sleep(SETTLE_MS)
+    await withEach(running, 'after a change of the group', (clients) => clients.goOn())
+    const startAgain = await nodes.kill(turn)
+    const killedMs = performance.now()
+    await sleep(downMs)
+    await startAgain()
+    await withEach(running, `after kill ${turn} and ${Math.round(performance.now() - killedMs)} ms down`, (clients) => clients.goOn())
+  }
+  await withEach(running, 'to the end', (clients) => clients.finish())
+}
+
+async function report(bootstrap: string, all: ReadonlyMap<string, SteadyClients>): Promise<boolean> {
+  const table: Record<string, Verdict> = {}
+  for (const [name, clients] of all) {
+    const [offsets] = await withAdmin(bootstrap, (admin) => admin.fetchOffsets({ groupId: name, topics: [name] }))
+    table[name] = verdictOf(clients, new Map(offsets?.partitions.map(({ partition, offset }) => [partition, Number(offset)])))
+    const reasons = new Set([...clients.lines('refused'), ...clients.lines('restarted')].map(({ kind, text }) => `${kind}: ${text}`))
+    for (const reason of reasons) console.error(`${name} ${reason}`)
+  }
+  console.table(table)
+  return Object.values(table).every(isSafe)
+}
+
+async function main(): Promise<void> {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { nodes: { type: 'string' }, down: { type: 'string' }, tuned: { type: 'boolean' }, set: { type: 'string', multiple: true } },
+  })
+  const { nodes: count = '3', down = 3, tuned = false, set = [] } = values
+  const names = positionals.length > 0 ? positionals : Object.keys(CLIENTS)
+  if (!['1', '3'].includes(count) || !names.every((name) => name in CLIENTS))
+    throw new Error(`there are 1 or 3 nodes, and the clients ${Object.keys(CLIENTS).join(', ')}`)
+  const endings: (() => Promise<void> | void)[] = []
+  const context: TestLife = { after: (end) => void endings.push(end) }
+  try {
+    const nodes = await startNodes(context, count, set)
+    const topics = names.map((topic) => ({ topic, numPartitions: PARTITIONS.length }))
+    await withAdmin(nodes.bootstrap, (admin) => admin.createTopics({ topics }))
+    const start = (name: string): SteadyClients => {
+      const program = CLIENTS[name]?.program ?? [process.execPath, NODE_PROGRAM, name, tuned ? 'tuned' : 'default']
+      return new SteadyClients(context, program, {
+        bootstrap: nodes.bootstrap,
+        topic: name,
+        roundMs: ROUND_MS,
+        codecs: CLIENTS[name]?.codecs ?? [],
+      })
+    }
+    const all = new Map(names.map((name) => [name, start(name)]))
+    const running = new Map(all)
+    await disturb(nodes, running, Number(down) * 1000)
+    if (!(await report(nodes.bootstrap, all)) || running.size < all.size) process.exitCode = 1
+  } finally {
+    for (const end of endings.reverse()) await end()
+  }
+}
+
+await main()

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// A program for `SteadyClients`, with kcat or a library of Node.js: LIBRARY default|tuned, and then what all of them are called with.
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '#base/error'
+import { type Line, SEEK_OFFSET } from '../../cluster/kafka/steady-clients.ts'
+import type { Close, Library, OnMessage, Sender, Target } from './library.ts'
+
+const LOOK_MS = 100
+
+const [name = '', settings, bootstrap = '', topic = '', count, roundMs, ...codecs] = process.argv.slice(2)
+const partitions = Array.from({ length: Number(count) }, (_, partition) => partition)
+const numbers = { acknowledged: new Set<number>(), consumed: new Set<number>() }
+/** Of each partition, the last offset that was acknowledged. */
+const lastOffsets = new Map<number, number>()
+let isProducing = true
+
+async function load(target: Target): Promise<Library> {
+  if (name === 'kcat') return (await import('./with-kcat.ts')).withKcat(target)
+  if (name === 'kafkajs') return (await import('./with-kafkajs.ts')).withKafkajs(target)
+  return (await import('./with-platformatic.ts')).withPlatformatic(target, name === 'platformatic' ? 'classic' : 'consumer')
+}
+
+function tell(kind: Line['kind'], fields: Partial<Line> = {}): void {
+  process.stdout.write(`${JSON.stringify({ kind, atMs: Math.round(performance.now()), ...fields })}\n`)
+}
+
+const tellRestart = (error: unknown): void => tell('restarted', { text: messageOf(error) })
+
+const onConsumed: OnMessage = (partition, offset, value) => {
+  numbers.consumed.add(Number(value))
+  tell('consumed', { partition, offset, number: Number(value) })
+}
+
+/** False when the client has given the message up. */
+async function send(sender: Sender, number: number): Promise<boolean> {
+  const partition = number % partitions.length
+  tell('sent', { partition, number })
+  try {
+    const offset = await sender.send(partition, codecs[partition % codecs.length] ?? 'none', String(number))
+    numbers.acknowledged.add(number)
+    lastOffsets.set(partition, offset)
+    tell('acknowledged', { partition, offset, number })
+    return true
+  } catch (error) {
+    tell('refused', { text: messageOf(error) })
+    return false
+  }
+}
+
+/** A producer that has given up a message is replaced: it would send the next one with the same sequence, and have it taken for a duplicate. */
+async function produce(library: Library): Promise<void> {
+  for (let number = 0; isProducing; await sleep(LOOK_MS)) {
+    const sender = await library.sender().catch(() => undefined)
+    for (let isSound = true; sender !== undefined && isSound && isProducing; number++) {
+      const sending = send(sender, number)
+      if (sender.isPipelined !== true) isSound = await sending
+      if (number % partitions.length === 0) await sleep(Number(roundMs))
+    }
+    await sender?.close().catch(() => {})
+  }
+}
+
+async function readFrom(library: Library, kind: 'stored' | 'sought', from: number): Promise<void> {
+  const open = new Set(partitions)
+  const close = await library.readFrom(partitions, from, (partition, offset, value) => {
+    tell(kind, { partition, offset, number: Number(value) })
+    if (offset === lastOffsets.get(partition)) open.delete(partition)
+  })
+  while (open.size > 0) await sleep(LOOK_MS)
+  await close()
+}
+
+async function main(): Promise<void> {
+  process.on('SIGTERM', () => process.exit())
+  // @platformatic/kafka throws where nobody can catch it, once its coordinator is missing from the list of brokers.
+  process.on('uncaughtException', (error) => tell('restarted', { text: `uncaught ${error.message}` }))
+  const library = await load({ brokers: bootstrap.split(','), topic, isTuned: settings === 'tuned' })
+  const join = (): Promise<Close> => library.join(onConsumed, tellRestart)
+  const leave = (member: Promise<Close> | undefined): Promise<void> | undefined => member?.then((close) => close()).catch(tellRestart)
+  const producing = produce(library)
+  const members = [join(), join()]
+  for await (const line of createInterface(process.stdin)) {
+    if (line === 'join') members.push(join())
+    else void leave(members.shift())
+  }
+  isProducing = false
+  await producing
+  await Promise.all([readFrom(library, 'stored', 0), readFrom(library, 'sought', SEEK_OFFSET)])
+  while (![...numbers.acknowledged].every((number) => numbers.consumed.has(number))) await sleep(LOOK_MS)
+  await Promise.all(members.map(leave))
+  tell('done')
+}
+
+await main()

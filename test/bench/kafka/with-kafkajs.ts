@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// kafkajs, which restarts a consumer by itself. Of the codecs it comes with gzip only.
+import kafkajs, { type Consumer } from 'kafkajs'
+import type { Close, Library, OnMessage, Target } from './library.ts'
+
+const { CompressionTypes, Kafka, logLevel, Partitioners } = kafkajs
+
+/** The pause between attempts does not grow. A consumer looks for its coordinator only when it restarts, so it gives up early. */
+const TUNED = {
+  client: { retry: { maxRetryTime: 500, retries: 30 } },
+  consumer: { retry: { retries: 1 }, sessionTimeout: 6000, heartbeatInterval: 1000, maxWaitTimeInMs: 500 },
+}
+
+export function withKafkajs({ brokers, topic, isTuned }: Target): Library {
+  const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING, ...(isTuned && TUNED.client) })
+  const run = async (consumer: Consumer, onMessage: OnMessage): Promise<Close> => {
+    await consumer.connect()
+    await consumer.subscribe({ topic, fromBeginning: true })
+    await consumer.run({ eachMessage: async ({ partition, message }) => onMessage(partition, Number(message.offset), `${message.value}`) })
+    return () => consumer.disconnect()
+  }
+  return {
+    sender: async () => {
+      const producer = kafka.producer({ idempotent: true, createPartitioner: Partitioners.DefaultPartitioner })
+      await producer.connect()
+      return {
+        send: async (partition, codec, value) => {
+          const compression = codec === 'gzip' ? CompressionTypes.GZIP : CompressionTypes.None
+          const [result] = await producer.send({ topic, compression, messages: [{ partition, value }] })
+          return Number(result?.baseOffset)
+        },
+        close: () => producer.disconnect(),
+      }
+    },
+    join: (onMessage, onRestart) => {
+      const consumer = kafka.consumer({ groupId: topic, ...(isTuned && TUNED.consumer) })
+      consumer.on(consumer.events.CRASH, ({ payload }) => {
+        onRestart(payload.error)
+        if (!payload.restart) run(consumer, onMessage).catch(onRestart)
+      })
+      return run(consumer, onMessage)
+    },
+    readFrom: (partitions, offset, onMessage) => {
+      const consumer = kafka.consumer({ groupId: `${topic}-from-${offset}`, maxWaitTimeInMs: 100 })
+      consumer.on(consumer.events.GROUP_JOIN, () => {
+        for (const partition of partitions) consumer.seek({ topic, partition, offset: String(offset) })
+      })
+      return run(consumer, onMessage)
+    },
+  }
+}

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// @platformatic/kafka. Its stream ends when a node that it fetches from is gone, and a consumer asks only once in its life who coordinates its group: so the application
+// closes the consumer and makes another.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type CompressionAlgorithmValue, Consumer, Producer } from '@platformatic/kafka'
+import type { Close, Library, OnMessage, Target } from './library.ts'
+
+const RESTART_PAUSE_MS = 200
+
+/** A member that cannot tell its coordinator that it leaves keeps its partitions until its session ends. */
+const TUNED = {
+  common: { retries: 1, retryDelay: 200 },
+  classic: { sessionTimeout: 4000, heartbeatInterval: 1000 },
+}
+
+/** With its streams. */
+const closeNow = async (consumer: Consumer): Promise<void> => await consumer.close(true)
+
+export function withPlatformatic({ brokers, topic, isTuned }: Target, protocol: 'classic' | 'consumer'): Library {
+  const common = { clientId: topic, bootstrapBrokers: brokers }
+  const ofProtocol = protocol === 'consumer' ? ({ groupProtocol: 'consumer' } as const) : isTuned && TUNED.classic
+  const newMember = (): Consumer => new Consumer({ ...common, groupId: topic, ...(isTuned && TUNED.common), ...ofProtocol })
+
+  async function join(onMessage: OnMessage, onRestart: (error: unknown) => void): Promise<Close> {
+    let consumer = newMember()
+    let isLeaving = false
+    const consume = async (): Promise<void> => {
+      const failed = new Promise((_, reject) => {
+        consumer.on('error', reject)
+        consumer.on('consumer:heartbeat:error', ({ error }) => reject(error))
+      })
+      const read = async (): Promise<void> => {
+        const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
+        for await (const { partition, offset, value } of stream) onMessage(partition, Number(offset), `${value}`)
+      }
+      await Promise.race([read(), failed])
+    }
+    const keepConsuming = async (): Promise<void> => {
+      for (;;) {
+        await consume().catch(onRestart)
+        if (isLeaving) return
+        closeNow(consumer).catch(() => {})
+        await sleep(RESTART_PAUSE_MS)
+        if (isLeaving) return
+        consumer = newMember()
+      }
+    }
+    void keepConsuming()
+    return () => {
+      isLeaving = true
+      return closeNow(consumer)
+    }
+  }
+
+  return {
+    join,
+    sender: async () => {
+      const producer = new Producer({ ...common, idempotent: true })
+      return {
+        send: async (partition, codec, value) => {
+          const messages = [{ topic, partition, value: Buffer.from(value) }]
+          const { offsets } = await producer.send({ messages, compression: codec as CompressionAlgorithmValue })
+          return Number(offsets?.[0]?.offset)
+        },
+        close: () => producer.close(),
+      }
+    },
+    readFrom: async (partitions, offset, onMessage) => {
+      const consumer = new Consumer({ ...common, groupId: `${topic}-from-${offset}`, maxWaitTime: 100 })
+      const offsets = partitions.map((partition) => ({ topic, partition, offset: BigInt(offset) }))
+      const stream = await consumer.consume({ topics: [topic], mode: 'manual', offsets, autocommit: false })
+      stream.on('data', (message) => onMessage(message.partition, Number(message.offset), `${message.value}`))
+      return () => closeNow(consumer)
+    },
+  }
+}

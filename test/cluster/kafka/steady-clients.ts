@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs a program in which a producer and a consumer group work under light load, and keeps what it tells. Each message is a number.
+//
+// The program is called with BOOTSTRAP TOPIC PARTITIONS ROUND_MS CODEC…, as in `Load`; the group has the name of the topic. It begins with two members, and
+// takes the lines `join` and `leave`. When its input ends it lets the group catch up and leave, and then reads each partition from its beginning and from `SEEK_OFFSET`.
+import { spawn } from 'node:child_process'
+import { EventEmitter, once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import type { TestLife } from '../server-process.ts'
+
+export const PYTHON = '/usr/bin/python3'
+export const PARTITIONS = [0, 1, 2, 3, 4, 5]
+/** As in `steady.py`. */
+export const SEEK_OFFSET = 7
+
+/** -B: nothing is written beside the sources. */
+const pythonProgram = (name: string): readonly string[] => [
+  PYTHON,
+  '-B',
+  fileURLToPath(new URL(`../../../../test/cluster/kafka/steady/${name}`, import.meta.url)),
+]
+export const CONFLUENT_PROGRAM = pythonProgram('with-confluent-kafka.py')
+export const KAFKA_PYTHON_PROGRAM = pythonProgram('with-kafka-python.py')
+
+/** `refused`: the client gave up a message. `restarted`: it gave up consuming, and was started again. `failed`: it cannot go on. */
+export interface Line {
+  readonly kind:
+    | ('sent' | 'acknowledged' | 'refused' | 'consumed' | 'stored' | 'sought')
+    | ('assigned' | 'led' | 'restarted' | 'failed' | 'done')
+  readonly atMs: number
+  readonly partition: number
+  readonly offset: number
+  readonly number: number
+  readonly count?: number
+  readonly leaders?: readonly number[]
+  readonly text?: string
+}
+
+export interface Load {
+  readonly bootstrap: string
+  readonly topic: string
+  /** In which each partition is sent one message. */
+  readonly roundMs: number
+  /** The partitions take them in turn. */
+  readonly codecs: readonly string[]
+}
+
+export class SteadyClients {
+  readonly #lines: Line[] = []
+  readonly #changes = new EventEmitter()
+  readonly #child
+  #failure: string | undefined
+
+  constructor(context: TestLife, program: readonly string[], { bootstrap, topic, roundMs, codecs }: Load) {
+    const [command = '', ...words] = [...program, bootstrap, topic, String(PARTITIONS.length), String(roundMs), ...codecs]
+    this.#child = spawn(command, words, { stdio: ['pipe', 'pipe', 'inherit'] })
+    context.after(() => void this.#child.kill())
+    // That the program has ended is told below.
+    this.#child.stdin.on('error', () => {})
+    createInterface(this.#child.stdout).on('line', (text) => {
+      const line: Line = JSON.parse(text)
+      this.#lines.push(line)
+      if (line.kind === 'failed') this.#failure = line.text
+      if (line.kind !== 'sent') this.#changes.emit('changed')
+    })
+    this.#child.on('close', (code) => {
+      this.#failure ??= `the clients have ended with ${code}`
+      this.#changes.emit('changed')
+    })
+  }
+
+  lines(kind: Line['kind'], partition?: number): readonly Line[] {
+    return this.#lines.filter((line) => line.kind === kind && (partition === undefined || line.partition === partition))
+  }
+
+  async until(isSo: (line: Line) => boolean): Promise<Line> {
+    for (let at = 0; ; await once(this.#changes, 'changed')) {
+      for (; at < this.#lines.length; at++) if (isSo(this.#lines[at] as Line)) return this.#lines[at] as Line
+      if (this.#failure !== undefined) throw new Error(this.#failure)
+    }
+  }
+
+  /** Resolves when each partition has taken a message that is sent after the call, and the group has got it. */
+  async goOn(): Promise<void> {
+    const last = (this.lines('sent').at(-1)?.number ?? 0) + 2 * PARTITIONS.length
+    for (const kind of ['acknowledged', 'consumed'])
+      for (const partition of PARTITIONS)
+        await this.until((line) => line.kind === kind && line.partition === partition && line.number > last)
+  }
+
+  /** A member joins the group, or its oldest leaves. */
+  changeGroup(change: 'join' | 'leave'): void {
+    this.#child.stdin.write(`${change}\n`)
+  }
+
+  async finish(): Promise<void> {
+    this.#child.stdin.end()
+    await this.until(({ kind }) => kind === 'done')
+  }
+
+  /** In which one of the partitions saw nothing of this kind. */
+  longestPauseMs(kind: Line['kind']): number {
+    const pauses = PARTITIONS.flatMap((partition) =>
+      this.lines(kind, partition).map(({ atMs }, at, all) => atMs - (all[at - 1]?.atMs ?? atMs)),
+    )
+    return pauses.reduce((longest, ms) => Math.max(longest, ms), 0)
+  }
+}
