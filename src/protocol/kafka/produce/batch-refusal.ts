@@ -42,6 +42,10 @@ export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this n
 export const NO_ROOM = later('the disk or the memory of this node is nearly full')
 export const NO_LOG = later('the log of the partition is not ready')
 export const OVERTAKING = later('an earlier batch of the producer was not stored, and has to come first')
+export const OUT_OF_ORDER = new BatchRefusal(
+  KAFKA_ERROR.outOfOrderSequenceNumber,
+  'its sequence does not follow the last one of the producer',
+)
 
 const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['reason'], BatchRefusal>> = {
   busy: later('the log of the partition has no leader, or is busy'),
@@ -50,7 +54,7 @@ const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['
   limit: new BatchRefusal(KAFKA_ERROR.policyViolation, 'the batch would exceed a limit of the log'),
   invalid: new BatchRefusal(KAFKA_ERROR.invalidRecord, 'the batch does not fit the schema of its topic'),
   removed: UNKNOWN_PARTITION,
-  sequence: new BatchRefusal(KAFKA_ERROR.outOfOrderSequenceNumber, 'its sequence does not follow the last one of the producer'),
+  sequence: OUT_OF_ORDER,
   'producer-epoch': new BatchRefusal(KAFKA_ERROR.invalidProducerEpoch, 'the producer has written with a later epoch'),
 }
 const OUTCOME_UNKNOWN = new BatchRefusal(KAFKA_ERROR.requestTimedOut, 'it is not known whether the log has stored it')
@@ -61,7 +65,7 @@ export const LASTING: ReadonlySet<BatchRefusal> = new Set([
   INVALID_NAME,
   NOT_ALLOWED,
   VIEW,
-  REJECTIONS.sequence,
+  OUT_OF_ORDER,
   REJECTIONS['producer-epoch'],
 ])
 

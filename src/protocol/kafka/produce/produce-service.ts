@@ -25,6 +25,7 @@ import {
   NO_ROOM,
   NOT_ALLOWED,
   notNow,
+  OUT_OF_ORDER,
   OVERTAKING,
   refusalOf,
   UNKNOWN_PARTITION,
@@ -199,14 +200,17 @@ export class ProduceService {
     this.#parts.ports.memory.noteBulk?.(entry.batch.length)
   }
 
-  #refuse(entry: Entry, refusal: BatchRefusal, caller: Caller): void {
+  #refuse(entry: Entry, reason: BatchRefusal, caller: Caller): void {
     const { name, index, batch } = entry
+    const { guard } = this.#connectionOf(caller)
+    // "Out of order" ends a producer of librdkafka that has once taken the batch before for possibly stored (D-870).
+    const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, numberingOf(batch)) ? OVERTAKING : reason
     entry.result = { index, error: refusal.error, message: refusal.why }
     this.#refused.add(1)
     // The rights have logged their refusal themselves.
     if (refusal !== NOT_ALLOWED)
       caller.refused(`a batch of a Kafka producer was refused: ${refusal.why}`, { topic: name, partition: index })
-    if (LASTING.has(refusal) || this.#connectionOf(caller).guard.noteMissing(name, index, numberingOf(batch))) return
+    if (LASTING.has(refusal) || guard.noteMissing(name, index, numberingOf(batch))) return
     caller.close('too many of its batches were refused')
   }
 

@@ -21,11 +21,15 @@ interface Gap {
 export class SequenceGuard {
   /** By partition and producer. */
   readonly #gaps = new Map<string, Gap>()
+  /** By the same keys, the batch that was last answered with a refusal that may pass. */
+  readonly #lastRefused = new Map<string, Numbering>()
 
   /** A batch was not stored, or perhaps not. False when there is no room to remember that. */
   noteMissing(topic: string, partition: number, batch: Numbering): boolean {
     if (batch.producer === NO_PRODUCER) return true
     const key = keyOf(topic, partition, batch)
+    if (this.#lastRefused.size >= GAPS_MAX) this.#lastRefused.clear()
+    this.#lastRefused.set(key, batch)
     if (this.#gaps.has(key)) return true
     if (this.#gaps.size >= GAPS_MAX) return false
     this.#gaps.set(key, { missing: batch, followersLeft: FOLLOWERS_MAX })
@@ -38,11 +42,19 @@ export class SequenceGuard {
     const key = keyOf(topic, partition, batch)
     const gap = this.#gaps.get(key)
     if (gap === undefined) return true
-    const follows = batch.producerEpoch === gap.missing.producerEpoch && batch.firstSequence > gap.missing.firstSequence
-    if (follows && gap.followersLeft-- > 0) return false
+    if (follows(batch, gap.missing) && gap.followersLeft-- > 0) return false
     this.#gaps.delete(key)
     return true
   }
+
+  /** Whether a gap before this batch may be one that the producer is about to fill. False when the batch comes again, and nothing before it was refused since. */
+  followsRefusal(topic: string, partition: number, batch: Numbering): boolean {
+    const refused = this.#lastRefused.get(keyOf(topic, partition, batch))
+    return refused !== undefined && follows(batch, refused)
+  }
 }
+
+const follows = (batch: Numbering, earlier: Numbering): boolean =>
+  batch.producerEpoch === earlier.producerEpoch && batch.firstSequence > earlier.firstSequence
 
 const keyOf = (topic: string, partition: number, { producer }: Numbering): string => `${producer}/${partition}/${topic}`

@@ -61,7 +61,7 @@ function rig(filter?: string) {
     await settled(clock)
     for (const done of answers.splice(0)) done(outcome)
   }
-  return { service, cost, clock, logs, caller, alarm, standing, appended, waits, makeLog, send, answerAll }
+  return { service, cost, clock, logs, caller, alarm, standing, appended, answers, waits, makeLog, send, answerAll }
 }
 
 const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
@@ -92,6 +92,23 @@ test('a producer is told that there is no such partition only when the node is u
   waits[2]?.reject(new PlatformError(ERROR_CODES.notReady, 'no leader'))
   await answerAll()
   assert.deepEqual(await Promise.all(sent), [none, KAFKA_ERROR.unknownTopicOrPartition, notEnoughReplicas])
+})
+
+test('batches that were with the log when the one before them was refused may come again; a gap that stays is out of order', async () => {
+  const { clock, send, answers, answerAll } = rig()
+  const gap: AppendOutcome = { kind: 'rejected', reason: 'sequence' }
+  const underWay = [99, 100, 101].map((sequence) => send(numbered(sequence)))
+  await settled(clock)
+  answers.shift()?.({ kind: 'rejected', reason: 'busy' })
+  await answerAll(gap)
+  assert.deepEqual(await Promise.all(underWay), new Array(3).fill(notEnoughReplicas))
+  let code: number | undefined = notEnoughReplicas
+  for (let attempt = 0; attempt < 10 && code === notEnoughReplicas; attempt++) {
+    const again = send(numbered(100))
+    await answerAll(gap)
+    code = await again
+  }
+  assert.equal(code, KAFKA_ERROR.outOfOrderSequenceNumber)
 })
 
 test('the batches behind one that was not stored are refused until it comes again', async () => {
