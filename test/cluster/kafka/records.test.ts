@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Messages between real Kafka clients and MQTT clients, in both directions and over a crash.
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
 import { Consumer, Producer, stringDeserializers, stringSerializers } from '@platformatic/kafka'
 import kafkajs from 'kafkajs'
 import { connect, connectAsync, type IClientOptions, type IPublishPacket, type MqttClient } from 'mqtt'
@@ -15,6 +13,7 @@ import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-
 import { batchesIn, messagesIn, SENT_MS, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { untilMetric } from '../process-figures.ts'
 import { startKafkaNode } from './kafka-nodes.ts'
+import { linesOf, runKcat } from './kcat.ts'
 import { WireClient } from './wire-client.ts'
 
 const CODECS = ['gzip', 'snappy', 'lz4', 'zstd'] as const
@@ -49,13 +48,6 @@ consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET
 for _ in range(count): print(consumer.poll().value().decode())
 `
 
-/** Resolves with the lines that a program prints. */
-async function linesOf(program: string, words: readonly string[], input = ''): Promise<string[]> {
-  const running = promisify(execFile)(program, words, { maxBuffer: 1 << 26, timeout: 180_000 })
-  running.child.stdin?.on('error', () => {}).end(input)
-  return (await running).stdout.split('\n').slice(0, -1)
-}
-
 /** Resolves with the next so many messages. */
 const received = (client: MqttClient, count: number): Promise<IPublishPacket[]> =>
   new Promise((resolve) => {
@@ -66,8 +58,7 @@ const received = (client: MqttClient, count: number): Promise<IPublishPacket[]> 
 test('Kafka records', async (context) => {
   let node = await startKafkaNode(context, { config: CONFIG })
   let wire = await WireClient.connect(context, node.kafkaPort)
-  const kcat = (words: string, input?: string): Promise<string[]> =>
-    linesOf('kcat', ['-b', node.bootstrap, '-m', '60', '-X', 'check.crcs=true', '-X', 'fetch.wait.max.ms=20', ...words.split(' ')], input)
+  const kcat = (words: string, input?: string): Promise<string[]> => runKcat(node.bootstrap, words, input)
   const python = (script: string, ...words: string[]): Promise<string[]> =>
     linesOf('/usr/bin/python3', ['-c', script, node.bootstrap, ...words])
   const mqtt = async (options: IClientOptions = {}): Promise<MqttClient> => {

@@ -6,15 +6,22 @@ export interface ReleasedCommit {
   readonly commit: string
   /** Why its data must stay readable. */
   readonly reason: string
+  /** It serves Kafka clients, and stores what they bring. */
+  readonly hasKafka?: boolean
 }
 
 /** Of a cluster, nodes of this version and of today's work together while they are exchanged. Replace it by that of each release. */
 export const CLUSTER_BEFORE = 'fd0164af4d4e120cd99dbfc0a551f741844fa09a'
 
-/** Add a row for each release, and remove none: a user may skip any number of versions. */
+/** Add a row for each release and each new format, and remove none: a user may skip any number of versions. */
 export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: 'ef0abee52cf8341986c27b409a229de313509539',
     reason: 'The first version that was handed to users. Until then formats could change without notice.',
+  },
+  {
+    commit: 'c2d138a05675c4ba82395fe4b4cadf9564b621e4',
+    reason: 'The first with packed records, partitions, Kafka topics and consumer groups.',
+    hasKafka: true,
   },
 ]

@@ -32,7 +32,8 @@ export function buildReleased(commit: string): ReleasedProgram {
       rmSync(draft, { recursive: true, force: true })
     }
   }
-  return { executable: join(directory, 'dist/roles/robustmq.cjs'), configFile: join(directory, 'config.toml') }
+  // Not the command of the package: that of later versions runs a bundle, which is not built here.
+  return { executable: join(directory, 'dist/roles/main.js'), configFile: join(directory, 'config.toml') }
 }
 
 /** Throws an error that names the command to run when the history of this clone does not reach back to the commit. */
@@ -50,7 +51,7 @@ function build(commit: string, directory: string): void {
   execFileSync('tar', ['-x', '-C', directory], { input: archive })
   if (packagesFit(directory)) symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
   else execFileSync('npm', ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'], { cwd: directory, stdio: 'pipe' })
-  execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '-p', '.'], { cwd: directory, stdio: 'pipe' })
+  execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '-p', '.', '--noCheck'], { cwd: directory, stdio: 'pipe' })
 }
 
 interface LockedPackage {

@@ -88,7 +88,7 @@ const namesOf = (messages: readonly Publish[]): readonly string[] => messages.ma
 // ---- states
 
 /** Together several files of a log. */
-const BACKLOG_COUNT = 40
+export const BACKLOG_COUNT = 40
 const BACKLOG_BYTES = 32 * 1024
 
 function backlog(): StoredState {

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// What Kafka clients find in the data of an earlier version: its MQTT messages through views, and what they have stored themselves.
+import assert from 'node:assert/strict'
+import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
+import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
+import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
+import { sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
+import { runKcat } from '../kafka/kcat.ts'
+import { WireClient } from '../kafka/wire-client.ts'
+import type { TestLife } from '../server-process.ts'
+import { BACKLOG_COUNT, type StoredState } from './stored-states.ts'
+
+const STORAGES = ['segment', 'rocksdb']
+
+/** Tables of a configuration file: a view for each type of storage that topics share. */
+export const VIEW_TABLES = STORAGES.map((storage) => `\n[[kafka.topic]]\nname = "${storage}"\nfilter = "${storage}/shared/backlog"\n`).join(
+  '',
+)
+
+/** `port`: that for Kafka clients. */
+export async function readViews(port: number): Promise<void> {
+  for (const storage of STORAGES) {
+    const lines = await runKcat(`127.0.0.1:${port}`, `-C -e -q -t ${storage} -f %k,%h\n`)
+    const wanted = Array.from({ length: BACKLOG_COUNT }, (_, at) => `${storage}/shared/backlog,at=${at}`)
+    assert.deepEqual(
+      lines.map((line) => line.split(',', 2).join()),
+      wanted,
+    )
+  }
+}
+
+/** Written and read through the port for Kafka clients. */
+export const kafkaStates = (context: TestLife): readonly StoredState[] => [partitionWithGroup(context), idempotentProducer(context)]
+
+function partitionWithGroup(context: TestLife): StoredState {
+  return {
+    what: 'a Kafka topic with its partitions, compressed messages, and the offset of a group',
+    async write(port) {
+      const wire = await WireClient.connect(context, port)
+      await wire.call(CREATE_TOPICS, { topics: [{ name: 'orders', partitionCount: 3 }] })
+      await runKcat(`127.0.0.1:${port}`, '-P -t orders -p 2 -z lz4 -K :', `a:${'1'.repeat(100)}\nb:2\nc:3\n`)
+      const topics = [{ name: 'orders', partitions: [{ index: 2, offset: 1, metadata: null }] }]
+      const committed = await wire.call(OFFSET_COMMIT, { groupId: 'shop', generation: -1, memberId: '', topics })
+      assert.equal(committed.topics[0]?.partitions[0]?.error, KAFKA_ERROR.none)
+    },
+    async read(port) {
+      const lines = await runKcat(`127.0.0.1:${port}`, '-q -e -X auto.offset.reset=earliest -f %p,%o,%k,%s\n -G shop orders')
+      assert.deepEqual(lines, ['2,1,b,2', '2,2,c,3'])
+    },
+  }
+}
+
+function idempotentProducer(context: TestLife): StoredState {
+  const offsetOf = async (wire: WireClient, sequence: number): Promise<number | undefined> => {
+    const partitions = [{ index: 0, records: sentBatch(['one', 'two'], { producer: 7, sequence }) }]
+    const { topics } = await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics: [{ name: 'payments', partitions }] })
+    return topics[0]?.partitions[0]?.baseOffset
+  }
+  return {
+    what: 'what a partition remembers of an idempotent producer',
+    async write(port) {
+      const wire = await WireClient.connect(context, port)
+      await wire.call(CREATE_TOPICS, { topics: [{ name: 'payments' }] })
+      assert.deepEqual([await offsetOf(wire, 0), await offsetOf(wire, 2)], [0, 2])
+    },
+    async read(port) {
+      const wire = await WireClient.connect(context, port)
+      assert.deepEqual([await offsetOf(wire, 2), await offsetOf(wire, 4)], [2, 4])
+    },
+  }
+}
