@@ -28,7 +28,7 @@ export class TcpGate {
     listener.on('connection', (client) => gate.#pass(client, target))
     context.after(() => {
       listener.close()
-      for (const { client, server } of gate.#passages) for (const socket of [client, server]) socket.destroy()
+      gate.cut()
     })
     return gate
   }
@@ -48,6 +48,11 @@ export class TcpGate {
   closeTo(pid: number): void {
     this.#shunned.add(pid)
     this.#update()
+  }
+
+  /** Ends the connections that are open, without a word to either side. */
+  cut(): void {
+    for (const { client, server } of this.#passages) for (const socket of [client, server]) socket.destroy()
   }
 
   reopen(): void {

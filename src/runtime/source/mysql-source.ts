@@ -14,6 +14,8 @@ export async function openMysql(url: string, { timeoutMs, connectionsMax }: Sour
   const { createPool } = await loadOptional('mysql2', () => import('mysql2/promise'))
   const stream = ({ config: { host, port } }: Place): WatchedSocket => new WatchedSocket().connect({ host, port, noDelay: true })
   const pool = createPool({ uri: url, connectionLimit: connectionsMax, connectTimeout: timeoutMs, stream })
+  // The pool listens for the first error of a connection only, and one that nobody hears would end the process.
+  pool.pool.on('connection', (connection) => connection.on('error', () => undefined))
   return {
     async find(sql, values) {
       const connection = await pool.getConnection()

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import pg from 'pg'
 import { POSTGRESQL_SINK } from '../../../src/connector/sink/postgresql/postgresql-sink.ts'
 import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
+import { TcpGate } from '../tcp-gate.ts'
 import { openSink, recordAt, writePatiently } from './open-sink.ts'
 
 test('messages reach PostgreSQL once each, and its answers say what has to change', async (context) => {
@@ -121,6 +122,23 @@ test('messages reach PostgreSQL once each, and its answers say what has to chang
         [false, null, '00ff'],
       ],
     )
+  })
+
+  await part('a connection that breaks in the middle of a statement costs a repeat, and not the process', async (at) => {
+    await ask(`create table waiting (${place})`)
+    const gate = await TcpGate.open(at, server.port)
+    const sql = 'insert into waiting (id) values (${id}) on conflict do nothing'
+    const sink = await openSink(at, POSTGRESQL_SINK, { url: url.replace(`:${server.port}/`, `:${gate.port}/`), sql })
+    assert.equal((await sink.write([recordAt(0)])).kind, 'done')
+    gate.close()
+    const broken = sink.write([recordAt(1)])
+    // The statement has left when the server has answered another client.
+    await ask('select 1')
+    gate.cut()
+    gate.reopen()
+    assert.equal((await broken).kind, 'retry')
+    assert.equal((await writePatiently(sink, [recordAt(1)])).kind, 'done')
+    assert.equal((await ask('select id from waiting')).length, 2)
   })
 
   await part('a server that is gone gets them later', async (at) => {

@@ -158,6 +158,8 @@ async function openPool({ url, tls, ca, timeout }: Settings): Promise<Pool> {
     charset: 'utf8mb4',
     ...((tls || ca !== undefined) && { ssl: { verifyIdentity: true, ...(ca !== undefined && { ca }) } }),
   })
+  // The pool listens for the first error of a connection only, and one that nobody hears would end the process.
+  pool.pool.on('connection', (connection) => connection.on('error', () => undefined))
   // Times are written in UTC, whatever the server's own zone is.
   pool.pool.on('connection', (connection) => connection.query("set time_zone = '+00:00'", () => undefined))
   return pool

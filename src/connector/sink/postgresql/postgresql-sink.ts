@@ -104,6 +104,8 @@ class PostgresqlSink implements Sink {
     })
     // Of connections that nobody uses: the next write opens another.
     pool.on('error', () => undefined)
+    // A connection in use fails its statement, and emits the error too: without a listener that would end the process.
+    pool.on('connect', (client) => client.on('error', () => undefined))
     return pool
   }
 
