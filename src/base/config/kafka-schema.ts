@@ -38,7 +38,7 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
     min: 1,
     max: 16_384,
     reload: true,
-    text: 'Partitions of all topics in the cluster, views not counted. One that was produced to takes 60 to 120 KiB of memory on each node, and some milliseconds of each start and stop.',
+    text: 'Partitions of all topics in the cluster, views not counted. One that was produced to takes 60 KiB of memory, in a cluster 220 KiB on each node, and some milliseconds of each start and stop.',
   }),
   batchBytesMax: size({
     default: '1025KiB',

@@ -1,27 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The properties of a message as the headers of a Kafka record, and back. The names are those that the listener for Kafka clients uses.
+// The properties of a message as the headers of a Kafka record, and back.
 import type { IHeaders } from 'kafkajs'
 import type { MessageProperties } from '#contract/client/message-client'
+import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
 import type { SinkRecord } from '../sink.ts'
 
-export const HEADER = Object.freeze({
-  id: 'robustmq-id',
-  topic: 'mqtt.topic',
-  qos: 'mqtt.qos',
-  retain: 'mqtt.retain',
-  payloadFormat: 'mqtt.payload_format',
-  contentType: 'mqtt.content_type',
-  responseTopic: 'mqtt.response_topic',
-  correlationData: 'mqtt.correlation_data',
-})
+export const HEADER = Object.freeze({ id: 'robustmq-id', topic: 'mqtt.topic', ...PROPERTY_HEADER })
 const OWN_NAMES: readonly string[] = Object.values(HEADER)
 
 export type Header = readonly [name: string, value: string | Buffer]
-
-/** MQTT writes the length of a text, or of binary data, with two bytes. */
-const PROPERTY_BYTES_MAX = 0xffff
-/** Clients of MQTT may close their connection for these [MQTT-1.5.4]. */
-const UNFIT_CHARACTER = /[\p{Control}\p{Noncharacter_Code_Point}]/u
 
 /** A user property that has the name of one of the other headers is left out: a publisher must not choose its id or its topic. */
 export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, further: readonly Header[]): readonly Header[] {
@@ -78,14 +65,4 @@ export function keyProperties(key: Buffer | null): readonly (readonly [string, s
   if (text !== undefined) return [['kafka.key', text]]
   const encoded = key.toString('base64')
   return encoded.length <= PROPERTY_BYTES_MAX ? [['kafka.key_base64', encoded]] : []
-}
-
-function propertyText(bytes: Buffer): string | undefined {
-  const text = bytes.length > PROPERTY_BYTES_MAX ? undefined : utf8Text(bytes)
-  return text === undefined || UNFIT_CHARACTER.test(text) ? undefined : text
-}
-
-function utf8Text(bytes: Buffer): string | undefined {
-  const text = bytes.toString()
-  return !text.includes('\ufffd') || bytes.equals(Buffer.from(text)) ? text : undefined
 }
