@@ -14,7 +14,7 @@ import { runTestFile, stopAll } from './run-tests/test-process.mjs'
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /** Real processes and sockets, or hours: on request only. */
 const SLOW_GROUPS = ['cluster', 'soak']
-/** Side by side at most: they wait more than they work, and more of them would be too slow for each other. */
+/** Side by side, also on two cores: they wait more than they work, and more of them would be too slow for each other. */
 const SLOW_CONCURRENCY = 3
 const TIMEOUT_SLOW_MS = 600_000
 /** Tests that run against a cluster of three start it first. */
@@ -79,7 +79,7 @@ async function runAll(sources, concurrency, onResult) {
     concurrency,
     TIMEOUT_MS,
   )
-  await lanes(sources.filter(isSlow), Math.min(SLOW_CONCURRENCY, concurrency), TIMEOUT_SLOW_MS)
+  await lanes(sources.filter(isSlow), concurrency === 1 ? 1 : SLOW_CONCURRENCY, TIMEOUT_SLOW_MS)
 }
 
 function printResult({ source, tests, durationMs, output }) {
