@@ -73,8 +73,6 @@ async function readFrom(library: Library, kind: 'stored' | 'sought', from: numbe
 
 async function main(): Promise<void> {
   process.on('SIGTERM', () => process.exit())
-  // @platformatic/kafka throws where nobody can catch it, once its coordinator is missing from the list of brokers.
-  process.on('uncaughtException', (error) => tell('restarted', { text: `uncaught ${error.message}` }))
   const library = await load({ brokers: bootstrap.split(','), topic, isTuned: settings === 'tuned' })
   const join = (): Promise<Close> => library.join(onConsumed, tellRestart)
   const leave = (member: Promise<Close> | undefined): Promise<void> | undefined => member?.then((close) => close()).catch(tellRestart)

@@ -7,7 +7,7 @@ const { CompressionTypes, Kafka, logLevel, Partitioners } = kafkajs
 
 /** The pause between attempts does not grow. A consumer looks for its coordinator only when it restarts, so it gives up early. */
 const TUNED = {
-  client: { retry: { maxRetryTime: 500, retries: 30 } },
+  client: { retry: { maxRetryTime: 500, retries: 8 } },
   consumer: { retry: { retries: 1 }, sessionTimeout: 6000, heartbeatInterval: 1000, maxWaitTimeInMs: 500 },
 }
 

@@ -9,7 +9,9 @@ const RESTART_PAUSE_MS = 200
 
 /** A member that cannot tell its coordinator that it leaves keeps its partitions until its session ends. */
 const TUNED = {
-  common: { retries: 1, retryDelay: 200 },
+  consumer: { retries: 1, retryDelay: 200 },
+  /** With fewer than two an idempotent producer retries without end, and always at the same node. */
+  producer: { retries: 2, retryDelay: 500 },
   classic: { sessionTimeout: 4000, heartbeatInterval: 1000 },
 }
 
@@ -19,13 +21,20 @@ const closeNow = async (consumer: Consumer): Promise<void> => await consumer.clo
 export function withPlatformatic({ brokers, topic, isTuned }: Target, protocol: 'classic' | 'consumer'): Library {
   const common = { clientId: topic, bootstrapBrokers: brokers }
   const ofProtocol = protocol === 'consumer' ? ({ groupProtocol: 'consumer' } as const) : isTuned && TUNED.classic
-  const newMember = (): Consumer => new Consumer({ ...common, groupId: topic, ...(isTuned && TUNED.common), ...ofProtocol })
+  const newMember = (): Consumer => new Consumer({ ...common, groupId: topic, ...(isTuned && TUNED.consumer), ...ofProtocol })
+
+  // Once its coordinator is missing from the list of brokers, a consumer throws where nobody can catch it. Which one it was is not known, so all begin again.
+  const onUncaught = new Map<Consumer, (error: Error) => void>()
+  process.on('uncaughtException', (error) => {
+    for (const fail of onUncaught.values()) fail(error)
+  })
 
   async function join(onMessage: OnMessage, onRestart: (error: unknown) => void): Promise<Close> {
     let consumer = newMember()
     let isLeaving = false
     const consume = async (): Promise<void> => {
       const failed = new Promise((_, reject) => {
+        onUncaught.set(consumer, reject)
         consumer.on('error', reject)
         consumer.on('consumer:heartbeat:error', ({ error }) => reject(error))
       })
@@ -38,6 +47,7 @@ export function withPlatformatic({ brokers, topic, isTuned }: Target, protocol: 
     const keepConsuming = async (): Promise<void> => {
       for (;;) {
         await consume().catch(onRestart)
+        onUncaught.delete(consumer)
         if (isLeaving) return
         closeNow(consumer).catch(() => {})
         await sleep(RESTART_PAUSE_MS)
@@ -55,7 +65,7 @@ export function withPlatformatic({ brokers, topic, isTuned }: Target, protocol: 
   return {
     join,
     sender: async () => {
-      const producer = new Producer({ ...common, idempotent: true })
+      const producer = new Producer({ ...common, idempotent: true, ...(isTuned && TUNED.producer) })
       return {
         send: async (partition, codec, value) => {
           const messages = [{ topic, partition, value: Buffer.from(value) }]
