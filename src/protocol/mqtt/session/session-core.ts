@@ -214,7 +214,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     }
     const bytes = this.link.encodeRecord(batch, cursor, qos, packetId, duplicate, retain, claim.identifiers, offset)
     if (bytes === undefined) return false
-    this.sendCommitted(bytes, duplicate ? 0 : packetId)
+    this.#hold(bytes, qos, duplicate ? 0 : packetId)
     return true
   }
 
@@ -226,8 +226,14 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return (qos === 2 || this.held.waiting) && this.#commits
   }
 
+  #hold(bytes: Buffer, qos: number, packetId: number): void {
+    if (qos === 1 && this.persistent) this.context.saver.mark(this)
+    if (qos === 2) this.held.add(bytes, packetId)
+    else this.held.addBehind(bytes, packetId)
+  }
+
   #release(bytes: Buffer, qos: number): void {
-    if (this.#mustWait(qos)) this.sendCommitted(bytes)
+    if (this.#mustWait(qos)) this.#hold(bytes, qos, 0)
     else {
       if (qos === 1 && this.persistent) this.context.saver.mark(this)
       this.link.sendBytes(bytes)
@@ -239,9 +245,9 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.persistent || this.shared.anyRecorded
   }
 
-  /** Sends a packet once the state of the session as it is now is committed. Of a session that ends with its connection, at once. `packetId`: of a new message. */
-  sendCommitted(bytes: Buffer, packetId = 0): void {
-    if (this.#commits) this.held.add(bytes, packetId)
+  /** Sends a packet once the state of the session as it is now is committed. Of a session that ends with its connection, at once. */
+  sendCommitted(bytes: Buffer): void {
+    if (this.#commits) this.held.add(bytes)
     else this.link.sendBytes(bytes)
   }
 

@@ -217,9 +217,27 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
   const live = replaced?.qos === 0 ? { ...subscription, since: endsOf(context, logs) } : subscription
   session.subscriptions.set(filter, live)
   context.table.add(session, live)
+  if (isNew) passOver(session, live, logs)
   for (const log of logs) if (context.durableLogs.has(log) && context.store.describe(log)?.model === 'shared') session.consumer.follow(log)
   if (!context.config.retainAvailable || request.retainHandling === 2 || (request.retainHandling === 1 && !isNew)) return undefined
   return feedFor(session, live, logs)
+}
+
+/**
+ * What was published while a new subscription was being committed is not sent, though by its stored beginning it is owed. The cursors must be saved beyond it before
+ * the client gets anything later: a connection that went on from the stored beginning would send it out of order.
+ */
+function passOver(
+  { context, persistent, storesQos0, cursors, held }: SessionCore,
+  { qos, since }: Subscription,
+  logs: readonly LogId[],
+): void {
+  if (!persistent || (qos === 0 && !storesQos0)) return
+  for (const log of logs) {
+    if (!context.durableLogs.has(log) || context.store.extent(log).end <= beginIn(since, log)) continue
+    cursors.mark(log)
+    held.requireCommit()
+  }
 }
 
 /** A subscription at QoS 0 goes on being served while it is replaced. What has passed until now is not owed again at a higher QoS. */

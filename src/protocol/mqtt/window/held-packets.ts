@@ -19,6 +19,8 @@ export class HeldPackets {
   #leavingIds: readonly number[] = []
   #sizeBytes = 0
   #committing = false
+  /** No commit has begun since one was asked for. */
+  #needsCommit = false
   #dropped = false
 
   /**
@@ -40,7 +42,7 @@ export class HeldPackets {
 
   /** Something is waiting: what must not overtake it has to wait too. */
   get waiting(): boolean {
-    return this.#committing
+    return this.#committing || this.#needsCommit
   }
 
   /** What waits for a commit that has not begun yet. */
@@ -48,7 +50,19 @@ export class HeldPackets {
     return this.#sizeBytes
   }
 
+  /** The next packet waits for a commit, whatever it is. Nothing is committed until there is one. */
+  requireCommit(): void {
+    this.#needsCommit = true
+  }
+
+  /** A packet that rests on the state as it is now. */
   add(bytes: Buffer, packetId = 0): void {
+    this.requireCommit()
+    this.addBehind(bytes, packetId)
+  }
+
+  /** A packet that only must not overtake. It asks for no commit of its own, or a steady flow would never stop waiting. */
+  addBehind(bytes: Buffer, packetId = 0): void {
     this.#sizeBytes += bytes.length
     this.#held.push(bytes)
     this.#packetIds.push(packetId)
@@ -87,9 +101,12 @@ export class HeldPackets {
         this.#held = []
         this.#packetIds = []
         this.#sizeBytes = 0
-        const beganMs = this.#clock.monotonic()
-        await this.#commit()
-        if (this.#clock.monotonic() - beganMs >= HELD_UP_MS) await this.#confirm()
+        if (this.#needsCommit) {
+          this.#needsCommit = false
+          const beganMs = this.#clock.monotonic()
+          await this.#commit()
+          if (this.#clock.monotonic() - beganMs >= HELD_UP_MS) await this.#confirm()
+        }
         if (this.#dropped) return
         for (const bytes of this.#leaving) if (bytes !== undefined) this.#send(bytes)
       }

@@ -51,6 +51,25 @@ export const SESSION_STORIES: readonly BrokerStory[] = [
     },
   },
   {
+    name: 'clients subscribe to a busy topic, and their node dies after the first messages',
+    play: async (stage) => {
+      const node = stage.random.pick(stage.cluster.nodes())
+      const elsewhere = (): number => stage.random.pick(stage.others(node)).id
+      for (let at = 0; at < 6; at++)
+        stage.player(`source-${at}`, { topics: ['t/0/0'], qos: [1], everyMs: 0 }, { at: elsewhere, window: 100 })
+      await stage.ready()
+      await stage.runFor(1_000)
+      let home = node.id
+      // What is published while a subscription is being committed must not come after what they have got since.
+      const options = { at: (): number => home, receiveMaximum: 1000 }
+      const latecomers = Array.from({ length: 6 }, (_, at) => stage.player(`latecomer-${at}`, { subscriptions: ALL }, options))
+      await stage.until('one of them has subscribed', () => latecomers.some(({ isReady }) => isReady))
+      await stage.runFor(60)
+      home = elsewhere()
+      await stage.act(() => node.kill())
+    },
+  },
+  {
     name: 'three devices have one client id',
     play: async (stage) => {
       const source = stage.player('source', { topics: TOPICS, qos: [1], everyMs: 50 })

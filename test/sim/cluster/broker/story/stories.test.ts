@@ -13,6 +13,11 @@ for (const story of BROKER_STORIES)
 const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = [
   [60_002, 'members of a shared group and its nodes die', 'the end of a stream is noticed when the node has joined anew'],
   [60_057, 'members of a shared group and its nodes die', 'a node that hung saves late what others have been given'],
+  [
+    1,
+    'clients subscribe to a busy topic, and their node dies after the first messages',
+    'what a new subscription passed over does not come later',
+  ],
 ]
 
 for (const [seed, name, what] of FOUND)

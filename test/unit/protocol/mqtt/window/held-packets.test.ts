@@ -74,3 +74,15 @@ test('a node that was held up confirms first that the messages are still its to 
   await commit(8_000)
   assert.deepEqual([sent, confirmed], [[], [8_000]])
 })
+
+test('a required commit holds the next packet, and those behind it leave without another', async () => {
+  const { packets, sent, turn, commit } = bench()
+  packets.requireCommit()
+  assert.equal(packets.waiting, true)
+  packets.addBehind(Buffer.from('a'), 1)
+  await turn()
+  packets.addBehind(Buffer.from('b'), 2)
+  assert.deepEqual(sent, [])
+  await commit(1)
+  assert.deepEqual([sent, packets.waiting], [['a', 'b'], false])
+})
