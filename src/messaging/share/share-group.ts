@@ -394,6 +394,11 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#record !== undefined
   }
 
+  /** Its place in all logs has been committed since it got its record. */
+  get isPlaceSaved(): boolean {
+    return this.stored && !this.#moved.all
+  }
+
   get uid(): number {
     return must(this.#record, 'only a group with a record is saved').uid
   }

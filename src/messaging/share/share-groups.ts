@@ -62,6 +62,9 @@ interface AwayMember {
   timer: Timer | undefined
 }
 
+const takenOver = ({ shared }: ShareGroup): PlatformError =>
+  new PlatformError(ERROR_CODES.notReady, `another broker has taken over '${shared.name}'; try again`)
+
 export class ShareGroups implements ShareRegistry {
   readonly #store: ShareClient & Pick<ShardStore, 'logs'>
   readonly #meta: ShareMeta
@@ -302,7 +305,7 @@ export class ShareGroups implements ShareRegistry {
     const consumer = await this.#store.openShare(group.shared.filter, group, progress)
     if (!this.#byNumber.has(group.number)) {
       consumer.close()
-      throw new PlatformError(ERROR_CODES.notReady, `another broker has taken over '${group.shared.name}'; try again`)
+      throw takenOver(group)
     }
     // As the consumer sees it, which also has logs that were created while it was being opened.
     group.except(elsewhere, consumer.progress())
@@ -317,11 +320,12 @@ export class ShareGroups implements ShareRegistry {
     return entry.keeping
   }
 
+  /** A record alone is not enough: its first save may have failed, and whoever finds it without cursors begins at the end of the logs. */
   async #record({ group }: Entry): Promise<void> {
-    if (group.record !== undefined) return
-    const { session } = await this.#openRecord(group.shared)
-    this.#recorded(group, session)
+    if (group.isPlaceSaved) return
+    if (!group.stored) this.#recorded(group, (await this.#openRecord(group.shared)).session)
     await this.#services.saver.saveNow(group)
+    if (group.isDisplaced || !group.stored) throw takenOver(group)
   }
 
   #openRecord(shared: SharedFilter): Promise<{ readonly session: Session; readonly cursors: readonly Cursor[] }> {

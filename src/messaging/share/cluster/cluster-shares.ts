@@ -61,6 +61,8 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   readonly #finding = new Map<ClusterGroup, Promise<Desk>>()
   /** Groups that this broker is taking over. */
   readonly #taking = new Set<string>()
+  /** Groups that were taken over and could not be saved then. The claim of the takeover keeps them until a desk has its own. */
+  readonly #awaitingDesk = new WeakSet<ShareGroup>()
   /** Groups that have said what they kept for a client that is back, by the uid of its session. */
   readonly #recalled = new Map<number, Set<ClusterGroup>>()
   #lastGroup = 0
@@ -315,6 +317,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     if (handedOut?.isDisplaced === true) this.#lose(handedOut)
     else if (handedOut !== undefined) {
       const own = await this.#shares.claim(shared, true)
+      if (own !== undefined && this.#awaitingDesk.delete(own)) this.#shares.settle(own, true)
       return own && new LocalDesk(group.number, own, this.#shares, this.#services.saver)
     }
     const record = this.#owners.record(shared.name)
@@ -339,7 +342,12 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
       const { members, nodes } = opened.isNew ? { members: [], nodes: [] } : await this.#leftBehinds.of(shared.name)
       const taken = await this.#shares.take(shared, opened, members, together([...nodes, group.holdings()]))
       for (const { life, held } of nodes) this.#desk.expect(life, taken, held)
-      await this.#services.saver.saveNow(taken)
+      try {
+        await this.#services.saver.saveNow(taken)
+      } catch (error) {
+        this.#awaitingDesk.add(taken)
+        throw error
+      }
       // Until it had its record, the group could not be told that yet another broker has taken it.
       const latest = this.#owners.record(shared.name)
       if (taken.isDisplaced || (latest !== undefined && latest.epoch > opened.session.epoch)) {

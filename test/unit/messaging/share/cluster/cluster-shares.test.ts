@@ -54,6 +54,32 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
+  test('a group whose first save failed has its place saved before a member is in: the next node goes on from there', async (t) => {
+    const cluster = await ShareCluster.start(3)
+    t.after(() => cluster.stop())
+    cluster.publish(5)
+    cluster.node(2).failingSaves = 2
+    await cluster.node(2).join(NAME, new TestMember(1, { persistent: true }))
+    cluster.kill(2)
+    cluster.fence(2)
+    cluster.publish(3)
+    const member = new TestMember(1, { persistent: true })
+    await cluster.node(3).join(NAME, member)
+    cluster.publish(1)
+    await until(() => member.got.includes(8))
+    assert.deepEqual(member.got, range(4, 5))
+  })
+
+  test('a group whose first save failed ends with its last member', async (t) => {
+    const cluster = await ShareCluster.start(3)
+    t.after(() => cluster.stop())
+    const node = cluster.node(1)
+    node.failingSaves = 1
+    const group = await node.join(NAME, new TestMember(1))
+    node.shares.leave(group as ClusterGroup, 1)
+    assert.equal(node.own.size, 0)
+  })
+
   test('a member without room has no more than its window, and gets what is left when it goes on', async () => {
     const { cluster, members } = await startWith([1, 2, 3], { windowMax: 10 })
     const [stuck, ...others] = members as [TestMember, ...TestMember[]]

@@ -241,6 +241,8 @@ export class ShareNode {
   isAlive = true
   /** Groups that are opened find one more log, of which their records do not know. */
   hasLateLog = false
+  /** So many of the next saves of cursors fail. */
+  failingSaves = 0
 
   constructor(cluster: ShareCluster, id: number, changes: Partial<ShareSettings>) {
     this.id = id
@@ -269,6 +271,10 @@ export class ShareNode {
       {
         saveCursors: async (saves) => {
           if (!this.isAlive) throw unreachable(0)
+          if (this.failingSaves > 0) {
+            this.failingSaves--
+            throw unreachable(0)
+          }
           return meta.saveCursors(saves)
         },
       },
