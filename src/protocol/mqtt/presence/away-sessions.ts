@@ -241,9 +241,22 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     if (away === undefined) return this.#cluster === undefined ? this.#clock.realtime() : 0
     const { session, sinceMs } = away
     const awayMs = this.#clock.monotonic() - sinceMs
-    await this.settleOwed(session)
-    if (session.will !== undefined && (cleanStart || willAfterMs(session) <= awayMs)) await this.#publishWill(session, session.will)
+    const { owed, will } = session
+    if (owed !== undefined && (await this.#isUnpublished(key, owed))) await this.settleOwed(session)
+    const isDue = will !== undefined && (cleanStart || willAfterMs(session) <= awayMs)
+    if (isDue && (await this.#isUnpublished(key, session))) await this.#publishWill(session, will)
     return session.disconnectedAtMs + Math.floor(awayMs)
+  }
+
+  /**
+   * Whether meta still holds the will of that connection. What this node knows of a cluster may be older, and the log is no guard then: a broker that stops
+   * releases the sequences of its wills at once, just when its clients come here.
+   */
+  async #isUnpublished(key: SessionKey, { uid, epoch }: Pick<Session, 'uid' | 'epoch'>): Promise<boolean> {
+    if (this.#cluster === undefined) return true
+    const session = (await this.#meta.findSession(key))?.session
+    if (session?.owed?.uid === uid && session.owed.epoch === epoch) return true
+    return session?.uid === uid && session.epoch === epoch && session.will !== undefined
   }
 
   /** Publishes the will that the session owes, if there is one. Rejects when it cannot be stored: it is tried again then, whatever becomes of the session. */

@@ -85,7 +85,7 @@ async function createCluster() {
       assert.ok(!('foreign' in opened))
       return opened.session
     }
-    return { away, open, takeOver, meta, broker, epochs }
+    return { away, open, takeOver, meta, broker, epochs, sequences }
   }
   const brokers = [await createBroker(1), await createBroker(2), await createBroker(3)]
   const on = (id: number) => brokers[id - 1] as (typeof brokers)[0]
@@ -142,6 +142,17 @@ test('a broker dies between storing the will and taking it out of the session: t
   assert.equal(found?.will, undefined)
   await on(1).away.stop()
   await on(3).away.stop()
+})
+
+test('a broker publishes a will and stops, and the client comes to one that has not heard of that: the will is stored once', async () => {
+  const { logs, on, finish } = await createCluster()
+  const session = await on(2).open('c', 0)
+  await on(2).away.leave(session, true)
+  await on(2).sequences.stop()
+  on(3).away.changed(session, { ...session, owner: undefined }, true)
+  await on(3).away.settleBefore(session, false)
+  assert.deepEqual(logs.stored, ['will of c'])
+  await finish()
 })
 
 test('a delayed will is published by whoever leads when it is due, also when the leader has just gone', async () => {
