@@ -6,6 +6,7 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
 import { listEffective } from '#base/config/render'
+import { PROPERTY_HEADER } from '#contract/record/property-headers'
 
 const root = new URL('../../../../../', import.meta.url)
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8')
@@ -16,18 +17,23 @@ const settings = outcome.settings
 const defaults = new Map(listEffective(settings).map(({ path, value }) => [path, value]))
 const sections = new Set([...defaults.keys()].filter((path) => path.includes('.')).map((path) => path.slice(0, path.indexOf('.'))))
 
+/** Names of headers and user properties, which look like keys. */
+const HEADERS: readonly string[] = [...Object.values(PROPERTY_HEADER), 'mqtt.topic', 'kafka.key', 'kafka.partition', 'kafka.offset']
+
 /** `mqtt.bind` and `mqtt.bind = "0.0.0.0"`, in text and in examples. */
 const keysIn = (text: string): readonly string[] =>
   [...text.matchAll(/(?:`|^)([a-z_]+(?:\.[a-z_]+)+)(?=`| = )/gm)]
     .map(([, key = '']) => key)
-    .filter((key) => sections.has(key.split('.')[0] ?? ''))
+    .filter((key) => sections.has(key.split('.')[0] ?? '') && !HEADERS.includes(key))
 
 const UNITS: Readonly<Record<string, number>> = {
   bytes: 1,
+  KiB: 2 ** 10,
   MiB: 2 ** 20,
   GiB: 2 ** 30,
   s: 1000,
   minute: 60_000,
+  minutes: 60_000,
   days: 86_400_000,
 }
 

@@ -229,6 +229,12 @@ const SETTINGS: ShareSettings = {
 }
 const SILENT = { log: () => undefined, scope: () => SILENT }
 const UNCOUNTED = { add: () => undefined }
+const METRICS = {
+  droppedQueueFull: UNCOUNTED,
+  droppedRetention: UNCOUNTED,
+  droppedExpired: UNCOUNTED,
+  limits: { shared_groups: UNCOUNTED },
+}
 
 export class ShareNode {
   readonly id: number
@@ -281,16 +287,10 @@ export class ShareNode {
       clock,
       SILENT,
     )
-    const metrics = {
-      droppedQueueFull: UNCOUNTED,
-      droppedRetention: UNCOUNTED,
-      droppedExpired: UNCOUNTED,
-      limits: { shared_groups: UNCOUNTED },
-    }
     const services = {
       clock,
       logger: SILENT,
-      metrics,
+      metrics: METRICS,
       events: { isOn: () => false, tell: () => undefined },
       saver: this.saver,
       durableLogs: new Set([LOG, LATE_LOG]),
