@@ -29,6 +29,12 @@ export class PlatformError extends Error {
 export const isPlatformError = (error: unknown, code?: ErrorCode): error is PlatformError =>
   error instanceof PlatformError && (code === undefined || error.code === code)
 
+/** For the `catch` of work that is tried again later: a failure of the catalogue gives undefined, and a bug is thrown again. */
+export function ignoreFailure(error: unknown): undefined {
+  if (!isPlatformError(error)) throw error
+  return undefined
+}
+
 /** The message of anything that was thrown. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error)

@@ -13,7 +13,7 @@ import { PartitionRetention } from './partition-retention.ts'
 
 export interface CaredPartition {
   readonly machine: StripeMachine
-  /** As of now. */
+  /** How much of the partition is kept, by the settings that are in force at the call. */
   readonly keeping: () => PartitionKeeping | undefined
   readonly retention: PartitionRetention
   readonly times: PackedTimes

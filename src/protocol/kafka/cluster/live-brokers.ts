@@ -2,7 +2,7 @@
 // Finds out which nodes serve Kafka clients now. In rounds each node greets all others; greeting and reply both say where their sender is reached (D-850).
 import type { Component } from '#base/component'
 import { isKafkaOn } from '#base/config/listener'
-import { errorOf, isPlatformError } from '#base/error'
+import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { PartOfNodes } from '#contract/client/every-node'
 import type { KafkaContext } from '../context.ts'
@@ -179,10 +179,4 @@ export class LiveBrokers implements Brokers, Component {
     if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
     for (const changed of this.#followers) changed()
   }
-}
-
-/** The next round tries again. */
-function ignoreFailure(error: unknown): undefined {
-  if (!isPlatformError(error)) throw error
-  return undefined
 }

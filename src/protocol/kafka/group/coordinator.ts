@@ -2,7 +2,7 @@
 // The groups that this node coordinates: those for which the live brokers pick it. Takes them up, gives them up, and lets their offsets expire.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { isPlatformError, messageOf, type PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Counter } from '#base/port/metrics'
 import { Rounds } from '#base/rounds'
@@ -245,9 +245,4 @@ export class Coordinator implements Component {
     if (subscribed === undefined) return
     for (const [id] of old) if (!subscribed.has(this.#topics.byId(id)?.name ?? '')) group.step(() => offsets.deleteOfTopic(id, beforeMs))
   }
-}
-
-function ignoreFailure(error: unknown): undefined {
-  if (!isPlatformError(error)) throw error
-  return undefined
 }

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The topics that a request about offsets names. One that was just created through another node must not be taken for missing.
 import { isPlatformError } from '#base/error'
-import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
+import { hasPartition, type KafkaTopics } from '../../topic/topic.ts'
 
 interface NamedTopic {
   readonly name: string
   readonly partitions: readonly (number | { readonly index: number })[]
 }
-
-export const hasPartition = (topic: KafkaTopic | undefined, index: number): topic is KafkaTopic =>
-  topic !== undefined && index >= 0 && index < topic.partitionCount
 
 export const knowsAll = ({ topics }: { readonly topics: KafkaTopics }, named: readonly NamedTopic[]): boolean =>
   named.every(({ name, partitions }) => {

@@ -4,11 +4,12 @@ import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import type { KafkaTopic } from '../../topic/topic.ts'
+import { hasPartition } from '../../topic/topic.ts'
 import { OFFSET_METADATA_BYTES_MAX } from '../core/offset-table.ts'
 import type { HeldGroup } from '../held-group.ts'
 import { OFFSET_COMMIT } from '../message/offset-messages.ts'
 import { explain, type GroupSide } from './group-side.ts'
-import { hasPartition, knowsAll, learnTopics } from './named-topics.ts'
+import { knowsAll, learnTopics } from './named-topics.ts'
 
 type Request = RequestOf<typeof OFFSET_COMMIT>
 type Response = ResponseOf<typeof OFFSET_COMMIT>

@@ -3,12 +3,13 @@
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
+import { hasPartition } from '../../topic/topic.ts'
 import type { CommittedOffset } from '../core/offset-table.ts'
 import type { HeldGroup } from '../held-group.ts'
 import { OFFSET_DELETE, OFFSET_FETCH } from '../message/offset-messages.ts'
 import { forEachGroup } from './each-group.ts'
 import type { GroupSide } from './group-side.ts'
-import { hasPartition, learnTopics } from './named-topics.ts'
+import { learnTopics } from './named-topics.ts'
 
 type Asked = RequestOf<typeof OFFSET_FETCH>['groups'][number]
 type Fetched = NonNullable<ResponseOf<typeof OFFSET_FETCH>['groups']>[number]
