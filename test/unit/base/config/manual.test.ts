@@ -66,8 +66,8 @@ describe('the manual', () => {
   })
 
   it('has the defaults of all limits', () => {
-    const rows = read('docs/limits.md')
-      .split('\n')
+    const rows = ['docs/limits.md', 'docs/kafka-limits.md']
+      .flatMap((page) => read(page).split('\n'))
       .map((line) => line.split('|').map((cell) => cell.trim()))
       .flatMap(([, , keys = '', value = '']) => keysIn(keys).map((key) => ({ key, value })))
     assert.ok(rows.length > 30)
