@@ -101,7 +101,9 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   ],
   engine: [
     { part: 'index.ts', mayImport: ['*'] },
-    { part: 'service/', mayImport: ['admin/', 'cluster/', 'interest/', 'log/', ''] },
+    { part: 'service/', mayImport: ['admin/', 'archive/', 'archive/pack/', 'cluster/', 'interest/', 'log/', ''] },
+    { part: 'archive/', mayImport: ['archive/pack/', 'log/'] },
+    { part: 'archive/pack/', mayImport: ['log/'] },
     { part: 'cluster/', mayImport: ['interest/', 'log/'] },
     { part: 'admin/', mayImport: [] },
     { part: 'interest/', mayImport: ['log/', ''] },

@@ -2,6 +2,7 @@
 // Every key of the configuration: the one place that names it, its type, default, range and meaning. config.toml is generated from it.
 import { isValidFilter } from '../topic-filter.ts'
 import { ADMIN } from './admin-schema.ts'
+import { TOPIC_ARCHIVE } from './archive-schema.ts'
 import { AUTHENTICATION } from './authentication-schema.ts'
 import { CLUSTER, CLUSTER_NODE, META_TIMING } from './cluster-schema.ts'
 import { CONNECTORS } from './connector-schema.ts'
@@ -415,6 +416,7 @@ export const SCHEMA = section('', {
           text: 'The newest messages of each topic that clients that come back get, besides mqtt_offline_message.max_messages.',
         }),
       ),
+      ...TOPIC_ARCHIVE,
       ...PAYLOAD_SCHEMA,
     },
     { reload: true },
