@@ -8,7 +8,7 @@ import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { formatRfc3339 } from '#base/rfc3339'
 import type { CopiedFile, NodeCopy } from '#raft'
-import { ArchiveWriter, type BackupHead, encodePairs } from './archive.ts'
+import { type BackupHead, BackupWriter, encodePairs } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
 import type { Census } from './census.ts'
 
@@ -94,7 +94,7 @@ export class Backups {
 
   async *#read(view: KvIterator, files: readonly CopiedFile[], createdAt: string): AsyncGenerator<Buffer, void> {
     const { about, census: openCensus } = this.#source
-    const writer = new ArchiveWriter()
+    const writer = new BackupWriter()
     const census = openCensus()
     try {
       yield writer.begin({ ...about, createdAt })
@@ -108,7 +108,7 @@ export class Backups {
     }
   }
 
-  async *#readPairs(view: KvIterator, writer: ArchiveWriter, census: Census): AsyncGenerator<Buffer, void> {
+  async *#readPairs(view: KvIterator, writer: BackupWriter, census: Census): AsyncGenerator<Buffer, void> {
     const pace = new Pace(this.#ports.clock)
     let pairs: KvPair[] = []
     let bytes = 0
@@ -129,7 +129,7 @@ export class Backups {
     yield* writer.record('pairs', encodePairs(pairs))
   }
 
-  async *#readFile({ path, size, read }: CopiedFile, writer: ArchiveWriter): AsyncGenerator<Buffer, void> {
+  async *#readFile({ path, size, read }: CopiedFile, writer: BackupWriter): AsyncGenerator<Buffer, void> {
     const pace = new Pace(this.#ports.clock)
     yield writer.json('file', { path, size })
     for (let at = 0; at < size; ) {

@@ -8,7 +8,7 @@ import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Kv, KvPair } from '#base/port/kv'
 import { FileLogStore, makeSoleMember } from '#raft'
-import { type ArchiveRecord, type BackupHead, decodePairs, readArchive } from './archive.ts'
+import { type BackupHead, type BackupRecord, decodePairs, readBackup } from './backup-format.ts'
 
 const MARKER = 'restore.unfinished'
 /** Files that a backup may write, and nothing else. */
@@ -39,7 +39,7 @@ export async function refuseUnfinished(disk: Disk): Promise<void> {
 }
 
 /** Resolves with what the backup holds. Rejects with conflict when there is data, and with dataDamaged for a backup that is not whole; then the directory is as before. */
-export async function restoreBackup(ports: RestorePorts, target: RestoreTarget, archive: AsyncIterable<Buffer>): Promise<unknown> {
+export async function restoreBackup(ports: RestorePorts, target: RestoreTarget, chunks: AsyncIterable<Buffer>): Promise<unknown> {
   const { disk } = ports
   if (await disk.exists(MARKER)) await removeAll(disk)
   else if (await hasData(disk))
@@ -47,7 +47,7 @@ export async function restoreBackup(ports: RestorePorts, target: RestoreTarget, 
   else await (await disk.open(MARKER, 'create')).close()
   await disk.syncDirectory('')
   try {
-    const contents = await new Restore(ports, target).run(archive)
+    const contents = await new Restore(ports, target).run(chunks)
     await removeMarker(disk)
     return contents
   } catch (error) {
@@ -70,10 +70,10 @@ class Restore {
     this.#target = target
   }
 
-  async run(archive: AsyncIterable<Buffer>): Promise<unknown> {
+  async run(chunks: AsyncIterable<Buffer>): Promise<unknown> {
     const { disk, clock } = this.#ports
     try {
-      for await (const record of readArchive(archive)) await this.#take(record)
+      for await (const record of readBackup(chunks)) await this.#take(record)
       await this.#kv?.write([], { sync: true })
     } finally {
       await this.#file?.written.close()
@@ -88,7 +88,7 @@ class Restore {
     return this.#contents
   }
 
-  async #take({ kind, bytes }: ArchiveRecord): Promise<void> {
+  async #take({ kind, bytes }: BackupRecord): Promise<void> {
     switch (kind) {
       case 'head':
         await this.#target.accept(JSON.parse(bytes.toString()) as BackupHead)

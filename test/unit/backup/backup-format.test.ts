@@ -4,13 +4,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { ArchiveWriter, type BackupHead, decodePairs, encodePairs, readArchive } from '../../../src/backup/archive.ts'
+import { type BackupHead, BackupWriter, decodePairs, encodePairs, readBackup } from '../../../src/backup/backup-format.ts'
 
 const HEAD: BackupHead = { version: '1', createdAt: '2026-01-31T09:30:00Z', clusterName: 'c', nodeId: 1, numbers: {} }
 const PAIRS = ['', 'value'].map((value, at) => ({ key: Buffer.from(`key ${at}`), value: Buffer.from(value) }))
 
-function archive(): Buffer {
-  const writer = new ArchiveWriter()
+function backup(): Buffer {
+  const writer = new BackupWriter()
   return Buffer.concat([
     writer.begin(HEAD),
     ...writer.record('pairs', encodePairs(PAIRS)),
@@ -26,7 +26,7 @@ async function* inChunks(bytes: Buffer, length: number): AsyncGenerator<Buffer, 
 
 async function read(bytes: Buffer, length = bytes.length): Promise<readonly string[]> {
   const kinds: string[] = []
-  for await (const record of readArchive(inChunks(bytes, length))) {
+  for await (const record of readBackup(inChunks(bytes, length))) {
     kinds.push(record.kind)
     if (record.kind === 'pairs') assert.deepEqual(decodePairs(record.bytes), PAIRS)
   }
@@ -35,12 +35,12 @@ async function read(bytes: Buffer, length = bytes.length): Promise<readonly stri
 
 const isDamage = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.dataDamaged)
 
-test('an archive is read back, however it is cut into chunks', async () => {
-  for (const length of [1, 7, 64, 1000]) assert.deepEqual(await read(archive(), length), ['head', 'pairs', 'part', 'contents'])
+test('a backup is read back, however it is cut into chunks', async () => {
+  for (const length of [1, 7, 64, 1000]) assert.deepEqual(await read(backup(), length), ['head', 'pairs', 'part', 'contents'])
 })
 
 test('each byte counts, and so does each that is missing or too many', async () => {
-  const whole = archive()
+  const whole = backup()
   for (let at = 0; at < whole.length; at++) {
     const changed = Buffer.from(whole)
     changed.writeUInt8(changed.readUInt8(at) ^ 0x10, at)
@@ -51,7 +51,7 @@ test('each byte counts, and so does each that is missing or too many', async () 
 })
 
 test('a node that could not go on says why', async () => {
-  const writer = new ArchiveWriter()
+  const writer = new BackupWriter()
   const bytes = Buffer.concat([writer.begin(HEAD), ...writer.record('failure', Buffer.from('no disk'))])
   await assert.rejects(read(bytes), /could not finish the backup: no disk/)
 })

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The one file of a backup, which is written and read from its beginning to its end.
 //
-//   archive  := magic record* end
+//   backup   := magic record* end
 //   record   := length u32 | crc u32 | kind u8 | bytes          `length` counts the kind and the bytes, `crc` is of both
 //   end      := 0 u32 | crc u32                                  of the headers of all records: without it the file is cut short
 //   head     := JSON of BackupHead                               the first record
@@ -25,7 +25,7 @@ const RECORD_BYTES_MAX = 1 << 30
 const KINDS = ['head', 'pairs', 'file', 'part', 'contents', 'failure'] as const
 export type RecordKind = (typeof KINDS)[number]
 
-export interface ArchiveRecord {
+export interface BackupRecord {
   readonly kind: RecordKind
   readonly bytes: Buffer
 }
@@ -41,7 +41,7 @@ export interface BackupHead {
   readonly numbers: Readonly<Record<string, number>>
 }
 
-export class ArchiveWriter {
+export class BackupWriter {
   #chain = 0
 
   begin(head: BackupHead): Buffer {
@@ -68,8 +68,8 @@ export class ArchiveWriter {
   }
 }
 
-/** The records of an archive, all bytes of which are verified. Throws dataDamaged where they are not what was written, and with the reason of a node that could not go on. */
-export async function* readArchive(chunks: AsyncIterable<Buffer>): AsyncGenerator<ArchiveRecord, void> {
+/** The records of a backup, all bytes of which are verified. Throws dataDamaged where they are not what was written, and with the reason of a node that could not go on. */
+export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator<BackupRecord, void> {
   const source = new ByteSource(chunks)
   try {
     yield* readRecords(source)
@@ -78,7 +78,7 @@ export async function* readArchive(chunks: AsyncIterable<Buffer>): AsyncGenerato
   }
 }
 
-async function* readRecords(source: ByteSource): AsyncGenerator<ArchiveRecord, void> {
+async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, void> {
   if (!(await source.take(MAGIC.length)).equals(MAGIC))
     throw new PlatformError(ERROR_CODES.dataDamaged, 'this is no backup, or one of a newer version of RobustMQ')
   for (let chain = 0; ; ) {
@@ -100,10 +100,10 @@ async function* readRecords(source: ByteSource): AsyncGenerator<ArchiveRecord, v
   }
 }
 
-/** Reads a backup to its end, and resolves with what it holds. Rejects as `readArchive` throws. */
+/** Reads a backup to its end, and resolves with what it holds. Rejects as `readBackup` throws. */
 export async function contentsOf(chunks: AsyncIterable<Buffer>): Promise<unknown> {
   let contents: unknown
-  for await (const { kind, bytes } of readArchive(chunks)) if (kind === 'contents') contents = JSON.parse(bytes.toString())
+  for await (const { kind, bytes } of readBackup(chunks)) if (kind === 'contents') contents = JSON.parse(bytes.toString())
   return contents
 }
 
