@@ -17,6 +17,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   meta: { rank: 3, mayImport: ['base', 'contract', 'raft'] },
   engine: { rank: 3, mayImport: ['base', 'contract', 'raft'] },
   backup: { rank: 3, mayImport: ['base', 'contract', 'raft'] },
+  storage: { rank: 3, mayImport: ['base', 'contract'] },
   messaging: { rank: 4, mayImport: ['base', 'contract'] },
   broker: { rank: 5, mayImport: ['base', 'contract', 'messaging'] },
   protocol: { rank: 6, mayImport: ['base', 'contract', 'messaging', 'broker'] },
@@ -35,6 +36,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
       'meta',
       'engine',
       'backup',
+      'storage',
       'messaging',
       'broker',
       'protocol',
@@ -187,6 +189,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
 /** Folders whose sub-folders are alternatives: they never import each other, only what their parent folder holds. */
 export const FOLDERS_OF_ALTERNATIVES: readonly string[] = [
   'src/raft/log',
+  'src/storage',
   'src/protocol',
   'src/broker/security',
   'src/broker/schema',

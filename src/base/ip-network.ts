@@ -77,3 +77,12 @@ function groupsOf(half: string | undefined): readonly number[] | undefined {
   const groups = half.split(':')
   return groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group)) ? groups.map((group) => Number.parseInt(group, 16)) : undefined
 }
+
+/** Addresses of the network card alone. Clouds tell a machine its own secrets there, and no database or web service has one. */
+const LINK_LOCAL = ['169.254.0.0/16', 'fe80::/10'].map((text) => parseIpNetwork(text) as IpNetwork)
+
+/** Whether a host is written as an address that only the machine itself and its neighbours on the cable know. */
+export function isLinkLocal(host: string): boolean {
+  const address = parseIpAddress(host.replace(/^\[(.*)\]$/, '$1'))
+  return address !== undefined && LINK_LOCAL.some((network) => isInNetwork(network, address))
+}

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What must hold between keys. Each rule names the key that the reader should change.
+import { checkArchives } from './archive-check.ts'
 import { checkOrders, checkSources } from './authentication.ts'
 import { checkCluster } from './cluster-check.ts'
 import { checkListeners } from './listener-check.ts'
@@ -21,6 +22,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
     ...checkWorkers(config),
     ...checkCluster(config),
     ...checkSizes(config, isSet),
+    ...checkArchives(config),
   ]
 }
 

@@ -358,6 +358,8 @@ interface Members<T extends string> {
   readonly values: readonly T[]
   /** Other names for them. */
   readonly aliases?: Readonly<Record<string, T>>
+  /** The way out for a value that is none of them, where one is known. */
+  explain?(value: unknown): string | undefined
 }
 
 export function choice<const T extends string>(options: KeyOptions<NoInfer<T>> & Members<T>): Key<T>
@@ -366,6 +368,7 @@ export function choice<const T extends string>(options: (KeyOptions<T> | ColumnO
   const parse = (value: unknown): T | undefined => memberOf(options, value)
   return entry(options, {
     expected: `one of ${options.values.map((value) => `"${value}"`).join(', ')}`,
+    explain: (value) => options.explain?.(value),
     parse,
     parseText: parse,
     format: (value) => `"${value}"`,

@@ -79,10 +79,17 @@ export function settle(settings: Map<string, Setting>, check = checkRelations): 
   const isSet = (path: string): boolean => settings.get(path)?.source.kind !== 'default'
   const problems = check(config, isSet).map(({ path, expected }): ConfigProblem => {
     const { value, source } = settingAt(settings, path)
-    const shown = PLACES.get(path)?.key.format(value) ?? showValue(value)
-    return { path, value: shown, expected, nearest: undefined, source }
+    return { path, value: shownAt(path, value), expected, nearest: undefined, source }
   })
   return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'loaded', config, settings }
+}
+
+/** As the reader of a problem may see it. Undefined for a key that a table leaves out. */
+function shownAt(path: string, value: unknown): string | undefined {
+  if (value === undefined) return undefined
+  const [, list = '', name] = /^([^[]*)\[\d+\]\.(.*)$/.exec(path) ?? []
+  const column = Object.entries(LISTS.get(list)?.columns ?? {}).find(([key]) => snakeCase(key) === name)?.[1]
+  return (PLACES.get(path)?.key ?? column)?.format(value) ?? showValue(value)
 }
 
 /** Of a key, a list, a table in a list ('topic[0]'), or a key in a table. */

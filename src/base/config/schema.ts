@@ -2,7 +2,7 @@
 // Every key of the configuration: the one place that names it, its type, default, range and meaning. config.toml is generated from it.
 import { isValidFilter } from '../topic-filter.ts'
 import { ADMIN } from './admin-schema.ts'
-import { TOPIC_ARCHIVE } from './archive-schema.ts'
+import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './archive-schema.ts'
 import { AUTHENTICATION } from './authentication-schema.ts'
 import { CLUSTER, CLUSTER_NODE, META_TIMING } from './cluster-schema.ts'
 import { CONNECTORS } from './connector-schema.ts'
@@ -94,6 +94,7 @@ export const SCHEMA = section('', {
       default: 'segment',
       values: ['segment', 'rocksdb', 'memory'],
       aliases: STORAGE_NAMES,
+      explain: explainStorage,
       text: 'Where the messages that must be stored are kept: on disk, in files of their own ("segment", written once) or in RocksDB; or in memory, which a restart loses.',
     }),
     defaultModel: choice({
@@ -357,6 +358,7 @@ export const SCHEMA = section('', {
           example: 'memory',
           values: ['rocksdb', 'segment', 'memory'],
           aliases: STORAGE_NAMES,
+          explain: explainStorage,
           text: 'Where its stored messages are kept, as engine.default_storage.',
         }),
       ),
@@ -421,6 +423,7 @@ export const SCHEMA = section('', {
     },
     { reload: true },
   ),
+  archive: ARCHIVES,
   kafka: KAFKA,
   connector: CONNECTORS,
   security: SECURITY,

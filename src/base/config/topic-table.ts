@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A [[topic]] table that does not come from a file: read and refused as if it did.
-import type { ConfigProblem, Source } from './problem.ts'
+import { conflictsInTopic } from './archive-check.ts'
+import { type ConfigProblem, type Source, showValue } from './problem.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
+import { spelling } from './text/plain.ts'
 
 /** One table of [[topic]]: durations in milliseconds, sizes in bytes. */
 export type TopicRow = Config['topic'][number]
@@ -16,7 +18,12 @@ export function readTopicTable(name: string, table: Readonly<Record<string, unkn
   const source: Source = { kind: 'stored', name: `topic settings '${name}'` }
   const { rows, problems } = readTables('topic', SCHEMA.entries.topic, [table], () => source)
   if (problems.length > 0) return { kind: 'refused', problems: problems.map((problem) => ({ ...problem, path: keyOf(problem.path) })) }
-  return { kind: 'read', row: rows[0] as TopicRow }
+  const row = rows[0] as TopicRow
+  const conflicts = conflictsInTopic(row).map(({ path, expected }): ConfigProblem => {
+    const written = Object.entries(table).find(([key]) => spelling(key) === spelling(path))?.[1]
+    return { path, value: showValue(written), expected, nearest: undefined, source }
+  })
+  return conflicts.length > 0 ? { kind: 'refused', problems: conflicts } : { kind: 'read', row }
 }
 
 /** There is only one table: its place in a list says nothing. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All outside effects of a node in one value. Opened once by roles/ports.ts, or by the simulator.
+import type { Backends } from './backends.ts'
 import type { Clock } from './clock.ts'
 import type { Compression } from './compression.ts'
 import type { Disk } from './disk.ts'
@@ -28,6 +29,8 @@ export interface Ports {
   /** Absent where there is nobody outside, as in the simulator. */
   readonly http?: HttpClient
   readonly sources: SourceClients
+  /** Absent where there is nothing outside, as in the simulator. */
+  readonly backends?: Backends
   /** Variables that the process was started with. Absent for none. */
   readonly environment?: Readonly<Record<string, string | undefined>>
   readonly logger: Logger

@@ -4,13 +4,11 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
+import { fillSecrets, SECRET_REFERENCE, SECRETS_DIRECTORY } from '#base/secret-reference'
 
 /** Variables whose names begin with it are for connectors. */
 export const VARIABLE_PREFIX = 'CONNECTOR_'
-/** Below the data directory. */
-export const SECRETS_DIRECTORY = 'secrets'
 
-const SECRET = /\$\{(env|file):([^{}]*)\}/g
 const BYTES_MAX = 64 * 1024
 const HIDDEN = '…'
 
@@ -22,21 +20,11 @@ export interface SecretPlaces {
 
 /** A value of a definition with all secrets in their places. Rejects with configInvalid when one is not there. */
 export async function resolveSecrets(value: unknown, places: SecretPlaces): Promise<unknown> {
-  if (typeof value === 'string') return await resolveText(value, places)
+  if (typeof value === 'string') return await fillSecrets(value, (kind, name) => secretOf(kind, name, places))
   if (Array.isArray(value)) return await Promise.all(value.map((member) => resolveSecrets(member, places)))
   if (typeof value !== 'object' || value === null) return value
   const entries = Object.entries(value).map(async ([name, member]) => [name, await resolveSecrets(member, places)] as const)
   return Object.fromEntries(await Promise.all(entries))
-}
-
-async function resolveText(text: string, places: SecretPlaces): Promise<string> {
-  let resolved = ''
-  let end = 0
-  for (const found of text.matchAll(SECRET)) {
-    resolved += text.slice(end, found.index) + (await secretOf(found[1] as string, (found[2] as string).trim(), places))
-    end = found.index + found[0].length
-  }
-  return resolved + text.slice(end)
 }
 
 /** Why there can be no such secret on any node. */
@@ -50,7 +38,7 @@ function misnamed(kind: string, name: string): string | undefined {
 
 /** The same for the first such secret that a value of a definition refers to. */
 export function misnamedIn(value: unknown): string | undefined {
-  for (const [, kind = '', name = ''] of JSON.stringify(value).matchAll(SECRET)) {
+  for (const [, kind = '', name = ''] of JSON.stringify(value).matchAll(SECRET_REFERENCE)) {
     const problem = misnamed(kind, name.trim())
     if (problem !== undefined) return problem
   }
@@ -88,7 +76,7 @@ export function withoutSecrets(table: Readonly<Record<string, unknown>>, secret:
 
 function shown(value: unknown, isSecret: boolean): unknown {
   if (typeof value === 'string') {
-    const refers = value.search(SECRET) !== -1
+    const refers = value.search(SECRET_REFERENCE) !== -1
     return isSecret && !refers ? HIDDEN : value.replace(/(:\/\/[^/?#@:]*:)(?!\$\{)[^/?#@]*@/g, `$1${HIDDEN}@`)
   }
   if (Array.isArray(value)) return value.map((member) => shown(member, isSecret))

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { isLinkLocal } from './setting.ts'
+import { isLinkLocal } from '#base/ip-network'
 import type { WriteOutcome } from './sink.ts'
 
 /** An address such as 'redis://USER:PASSWORD@HOST:PORT/0', in one of the `schemes`. It may name several hosts, with commas between them. */

@@ -2,7 +2,7 @@
 // Kinds of settings that several sinks have, for their schemas.
 import { z } from 'zod'
 import { parseDuration } from '#base/config/duration'
-import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
+import { isLinkLocal } from '#base/ip-network'
 import { parseTemplate, type Template } from './template.ts'
 
 /** '10s'; sinks get milliseconds. */
@@ -11,15 +11,6 @@ export const DURATION = z.string().transform((text, check): number => {
   if (ms === undefined || ms === 0) check.addIssue('expected a duration, as "10s"')
   return ms ?? z.NEVER
 })
-
-/** Addresses of the network card alone. Clouds tell a machine its own secrets there, and no database or web service has one. */
-const LINK_LOCAL = ['169.254.0.0/16', 'fe80::/10'].map((text) => parseIpNetwork(text) as IpNetwork)
-
-/** Whether a host is written as an address that only the machine itself and its neighbours on the cable know. */
-export function isLinkLocal(host: string): boolean {
-  const address = parseIpAddress(host.replace(/^\[(.*)\]$/, '$1'))
-  return address !== undefined && LINK_LOCAL.some((network) => isInNetwork(network, address))
-}
 
 /** An address of HTTP, whose path and query may have places. Values never choose the host. */
 export const HTTP_URL = z.string().transform((text, check): Template => {

@@ -5,10 +5,11 @@ import type { Kafka, SASLOptions } from 'kafkajs'
 import { z } from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
 import { messageOf } from '#base/error'
+import { isLinkLocal } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
 import type { Passage } from '../passage.ts'
 import { AUTHORITY, connectionOutcome } from '../server.ts'
-import { DURATION, isLinkLocal } from '../setting.ts'
+import { DURATION } from '../setting.ts'
 
 const BROKER = /^([\w.-]+|\[[\da-f:.]+\]):(\d{1,5})$/i
 const BROKERS = z.string().transform((text, check): readonly string[] => {

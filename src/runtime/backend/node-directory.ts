@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// A directory outside of the data, such as a share of a NAS. Each method makes one system call at a time, in a slot of its own.
+import { constants, promises as files } from 'node:fs'
+import { resolve } from 'node:path'
+import { isPlatformError } from '#base/error'
+import type { DirectoryEntry, FileFacts, OutsideDirectory } from '#base/port/backends'
+import type { Slots } from '#base/slots'
+import { fileError } from '../file-error.ts'
+import { NodeFile } from '../node-file.ts'
+
+/** The nodes of a cluster may run as different users of one group; the umask decides. */
+const FILE_MODE = 0o660
+const DIRECTORY_MODE = 0o770
+const ABSENT = ['ENOENT', 'ENOTDIR']
+/** Of file systems that have no such call for directories, as SMB and some of FUSE. */
+const UNSUPPORTED = ['EINVAL', 'ENOTSUP']
+
+export class NodeDirectory implements OutsideDirectory {
+  readonly #root: string
+  readonly #threads: Pick<Slots, 'run'>
+
+  constructor(root: string, threads: Pick<Slots, 'run'>) {
+    this.#root = root
+    this.#threads = threads
+  }
+
+  write(path: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+    return this.#call('write', path, signal, (full) =>
+      withFile(full, 'wx', async (file) => {
+        await file.write(0, parts)
+        await file.sync()
+      }),
+    )
+  }
+
+  read(path: string, ranges: Parameters<OutsideDirectory['read']>[1], signal: AbortSignal): Promise<Buffer[]> {
+    return this.#call('read', path, signal, (full) =>
+      withFile(full, 'r', async (file) => {
+        const buffers: Buffer[] = []
+        for (const { offset, length } of ranges) buffers.push(await file.read(offset, length))
+        return buffers
+      }),
+    )
+  }
+
+  facts(path: string, signal: AbortSignal): Promise<FileFacts | undefined> {
+    return this.#call('look up', path, signal, async (full) => {
+      const stats = await files.stat(full).catch(ignoring(ABSENT))
+      return stats === undefined ? undefined : { bytes: stats.size, modifiedMs: stats.mtimeMs }
+    })
+  }
+
+  entries(path: string, signal: AbortSignal): Promise<readonly DirectoryEntry[]> {
+    return this.#call('list', path, signal, async (full) => {
+      const entries: DirectoryEntry[] = []
+      // In portions: readdir would hold the loop for a directory of many files.
+      const directory = await files.opendir(full, { bufferSize: 1024 }).catch(ignoring(ABSENT))
+      for await (const entry of directory ?? []) entries.push({ name: entry.name, isDirectory: entry.isDirectory() })
+      return entries
+    })
+  }
+
+  async makeDirectory(path: string, signal: AbortSignal): Promise<void> {
+    await this.#call('create', path, signal, (full) => files.mkdir(full, DIRECTORY_MODE).catch(ignoring(['EEXIST'])))
+  }
+
+  rename(from: string, to: string, signal: AbortSignal): Promise<void> {
+    return this.#call('create', to, signal, (full) => files.rename(resolve(this.#root, from), full))
+  }
+
+  remove(path: string, signal: AbortSignal): Promise<void> {
+    return this.#call('remove', path, signal, (full) => files.unlink(full).catch(ignoring(ABSENT)))
+  }
+
+  removeDirectory(path: string, signal: AbortSignal): Promise<boolean> {
+    return this.#call('remove', path, signal, (full) =>
+      files.rmdir(full).then(
+        () => true,
+        () => false,
+      ),
+    )
+  }
+
+  syncDirectory(path: string, signal: AbortSignal): Promise<void> {
+    return this.#call('sync directory', path, signal, async (full) => {
+      const handle = await files.open(full, constants.O_RDONLY | constants.O_DIRECTORY)
+      try {
+        await handle.sync().catch(ignoring(UNSUPPORTED))
+      } finally {
+        await handle.close()
+      }
+    })
+  }
+
+  realPath(path: string, signal: AbortSignal): Promise<string> {
+    return this.#call('look up', path, signal, (full) => files.realpath(full))
+  }
+
+  #call<T>(tried: string, path: string, signal: AbortSignal, work: (full: string) => Promise<T>): Promise<T> {
+    const full = resolve(this.#root, path)
+    return this.#threads.run(signal, () =>
+      work(full).catch((cause) => Promise.reject(isPlatformError(cause) ? cause : fileError(tried, full, cause))),
+    )
+  }
+}
+
+async function withFile<T>(full: string, flags: 'wx' | 'r', work: (file: NodeFile) => Promise<T>): Promise<T> {
+  const file = new NodeFile(full, full, await files.open(full, flags, FILE_MODE))
+  try {
+    return await work(file)
+  } finally {
+    await file.close()
+  }
+}
+
+const ignoring =
+  (codes: readonly string[]) =>
+  (error: NodeJS.ErrnoException): undefined => {
+    if (!codes.includes(error.code ?? '')) throw error
+    return undefined
+  }

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+// The store of one archive, whatever its type: it opens the backend at the first call, gives every call a deadline, repeats what failed by chance, and words the failures.
+import { type ArchiveRow, PLACE_KEYS } from '#base/config/archive-check'
+import { ARCHIVE_DEFAULTS } from '#base/config/archive-schema'
+import { isSame } from '#base/config/reload'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
+import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, type Place, unreachable } from './backend.ts'
+import { openBackend } from './open-backend.ts'
+import { readPlace, withoutSecrets } from './place.ts'
+
+/** A call has the `timeout` of the table for each of so many bytes. */
+const BYTES_OF_TIMEOUT = 4 * 1024 * 1024
+const CALLS_MAX = 1024
+/** Names of one call to the backend. */
+const REMOVED_MAX = 64
+/** Before the second and the third attempt: enough for a connection that the server had closed, a deadlock, a single 503. Longer waits are the caller's. */
+const PAUSES_MS = [50, 400]
+
+interface Opened {
+  readonly place: Place
+  readonly backend: Backend
+  /** Attempts under way. A backend that was replaced is closed after the last. */
+  users: number
+}
+
+export class ArchiveStore implements PackStore {
+  readonly #ports: ArchivePorts
+  readonly #dataPath: string
+  readonly #calls = new Set<AbortController>()
+  #row: ArchiveRow
+  #opened: Opened | undefined
+  /** Undefined when the next call is to read the secrets again. */
+  #place: Promise<Place> | undefined
+  #isClosed = false
+  #warning: string | undefined
+
+  constructor(ports: ArchivePorts, dataPath: string, row: ArchiveRow) {
+    this.#ports = ports
+    this.#dataPath = dataPath
+    this.#row = row
+  }
+
+  get warning(): string | undefined {
+    return this.#warning
+  }
+
+  /** Calls from now on go by this table, and by what the files that it names hold now. */
+  change(row: ArchiveRow): void {
+    this.#row = row
+    this.#place = undefined
+  }
+
+  /** Calls under way reject at once, and so do later ones. */
+  close(): void {
+    this.#isClosed = true
+    for (const call of this.#calls) call.abort(unreachable('it was closed'))
+    this.#replace(undefined)
+  }
+
+  async put(name: string, parts: readonly Buffer[]): Promise<void> {
+    this.#demandName(name)
+    await this.#call(`write ${name}`, bytesOf(parts), (backend, signal) => backend.put(name, parts, signal))
+  }
+
+  async read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]> {
+    this.#demandName(name)
+    const wanted = ranges.filter(({ length }) => length > 0)
+    // Without any bytes to read, it is still to be found out whether the object is there.
+    const asked = wanted.length > 0 ? wanted : [{ offset: 0, length: 1 }]
+    const buffers = await this.#call(`read ${name}`, bytesOf(asked), (backend, signal) => backend.read(name, asked, signal))
+    if (buffers === undefined) throw this.#failure(ERROR_CODES.notFound, `there is no object ${name}`)
+    let next = 0
+    return ranges.map(({ offset, length }) => {
+      const bytes = length === 0 ? Buffer.alloc(0) : buffers[next++]
+      if (bytes?.length === length) return bytes
+      throw this.#failure(ERROR_CODES.dataDamaged, `${name} lacks some of the ${length} bytes from ${offset} on`)
+    })
+  }
+
+  list(prefix: string, after = ''): Promise<readonly StoredObject[]> {
+    return this.#call(`list ${prefix}*`, 0, (backend, signal) => backend.list(prefix, after, signal))
+  }
+
+  async remove(names: readonly string[]): Promise<void> {
+    for (const name of names) this.#demandName(name)
+    for (let from = 0; from < names.length; from += REMOVED_MAX) {
+      const some = names.slice(from, from + REMOVED_MAX)
+      await this.#call(`remove ${some[0]}`, 0, (backend, signal) => backend.remove(some, signal))
+    }
+  }
+
+  /** Names come from stored data too, and one with '..' would lead out of the archive. */
+  #demandName(name: string): void {
+    if (!isObjectName(name)) throw this.#failure(ERROR_CODES.invalid, `${JSON.stringify(name)} is no name of an object`)
+  }
+
+  /** Ends with its deadline, even when the backend does not. */
+  async #call<T>(tried: string, bytes: number, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+    const call = new AbortController()
+    const { signal } = call
+    const timeoutMs = (this.#row.timeout ?? ARCHIVE_DEFAULTS.timeout) * Math.max(1, Math.ceil(bytes / BYTES_OF_TIMEOUT))
+    const timer = this.#ports.clock.after(timeoutMs, () => call.abort(unreachable(`no answer within ${timeoutMs} ms`)))
+    try {
+      if (this.#isClosed) throw unreachable('it was closed')
+      if (this.#calls.size >= CALLS_MAX) throw unreachable(`${CALLS_MAX} calls wait for it already`)
+      this.#calls.add(call)
+      return await new Promise<T>((resolve, reject) => {
+        signal.addEventListener('abort', () => reject(signal.reason), { once: true })
+        this.#repeat(signal, work).then(resolve, reject)
+      })
+    } catch (error) {
+      const code = isPlatformError(error, ERROR_CODES.configInvalid) ? ERROR_CODES.configInvalid : ERROR_CODES.unreachable
+      // A key may have been replaced in its file.
+      if (code === ERROR_CODES.configInvalid) this.#place = undefined
+      throw this.#failure(code, `cannot ${tried}: ${messageOf(error)}`)
+    } finally {
+      timer.cancel()
+      this.#calls.delete(call)
+    }
+  }
+
+  async #repeat<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { clock, random } = this.#ports
+    for (const pauseMs of PAUSES_MS) {
+      try {
+        return await this.#attempt(signal, work)
+      } catch (error) {
+        if (signal.aborted || isPlatformError(error, ERROR_CODES.configInvalid)) throw error
+      }
+      await new Promise<void>((resolve) => clock.after(random.range(pauseMs / 2, pauseMs), resolve))
+    }
+    return await this.#attempt(signal, work)
+  }
+
+  async #attempt<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+    this.#place ??= readPlace(this.#ports, this.#dataPath, this.#row)
+    const place = await this.#place
+    signal.throwIfAborted()
+    const opened = this.#open(place)
+    opened.users++
+    try {
+      return await work(opened.backend, signal)
+    } catch (error) {
+      const isLasting = isPlatformError(error, ERROR_CODES.configInvalid) || isPlatformError(error, ERROR_CODES.platformUnsupported)
+      // Without a cause: what clients throw may hold the whole login.
+      throw (isLasting ? misconfigured : unreachable)(withoutSecrets(messageOf(error), place))
+    } finally {
+      if (--opened.users === 0 && opened !== this.#opened) opened.backend.close()
+    }
+  }
+
+  #open(place: Place): Opened {
+    const before = this.#opened
+    if (before !== undefined && (before.place === place || isSame(whereIs(before.place), whereIs(place)))) return before
+    const { backends } = this.#ports
+    if (backends === undefined) throw misconfigured('this node can reach no archives')
+    const backend = openBackend({ ...this.#ports, backends, warn: (warning) => this.#warn(warning) }, place)
+    const opened = { place, backend, users: 0 }
+    this.#replace(opened)
+    return opened
+  }
+
+  #replace(next: Opened | undefined): void {
+    if (this.#opened?.users === 0) this.#opened.backend.close()
+    this.#opened = next
+    this.#warning = undefined
+  }
+
+  #warn(warning: string | undefined): void {
+    const worded = warning === undefined ? undefined : `archive '${this.#row.name}': ${warning}`
+    if (worded !== undefined && worded !== this.#warning) this.#ports.logger.scope('archive').log('warn', worded)
+    this.#warning = worded
+  }
+
+  #failure(code: ErrorCode, reason: string): PlatformError {
+    const { name } = this.#row
+    return new PlatformError(code, `archive '${name}': ${reason}`, { detail: { archive: name } })
+  }
+}
+
+/** All that a backend is opened with. */
+const whereIs = (place: Place): readonly unknown[] => [place.type, place.authority, ...PLACE_KEYS.map((key) => place[key])]

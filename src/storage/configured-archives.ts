@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// The archives that the [[archive]] tables of a node name. Nothing is read, loaded or connected before the first call to a store.
+import type { Component } from '#base/component'
+import { type ArchiveRow, conflictsWithNode } from '#base/config/archive-check'
+import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/archive-schema'
+import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
+import type { Archive, Archives } from '#contract/client/pack-store'
+import { ArchiveStore } from './archive-store.ts'
+import type { ArchivePorts } from './backend.ts'
+import { describePlace } from './place.ts'
+
+export interface ArchiveDescription {
+  readonly type: ArchiveType
+  /** For people; it holds no secret. */
+  readonly place: string
+}
+
+interface Entry {
+  readonly row: ArchiveRow
+  readonly archive: Archive & { readonly store: ArchiveStore }
+}
+
+export class ConfiguredArchives implements Archives, Component {
+  readonly name = 'archives'
+  readonly #ports: ArchivePorts
+  #config: Config
+  #entries: ReadonlyMap<string, Entry> = new Map()
+
+  /** The archives can be used at once, without `start`. */
+  constructor(ports: ArchivePorts, config: Config) {
+    this.#ports = ports
+    this.#config = config
+    this.reload(config)
+  }
+
+  async start(): Promise<void> {}
+
+  /** Calls under way reject with `unreachable`. */
+  async stop(): Promise<void> {
+    for (const { archive } of this.#entries.values()) archive.store.close()
+  }
+
+  /** An archive that keeps its name keeps its store. */
+  reload(config: Config): void {
+    const before = this.#entries
+    this.#config = config
+    this.#entries = new Map(
+      config.archive.map((row) => {
+        const store = before.get(row.name)?.archive.store ?? new ArchiveStore(this.#ports, config.dataPath, row)
+        store.change(row)
+        return [row.name, { row, archive: archiveOf(row, store) }]
+      }),
+    )
+    for (const [name, { archive }] of before) if (!this.#entries.has(name)) archive.store.close()
+  }
+
+  get(name: string): Archive | undefined {
+    return this.#entries.get(name)?.archive
+  }
+
+  all(): readonly Archive[] {
+    return [...this.#entries.values()].map(({ archive }) => archive)
+  }
+
+  describe(name: string): ArchiveDescription | undefined {
+    const row = this.#entries.get(name)?.row
+    return row === undefined ? undefined : { type: row.type, place: describePlace(row) }
+  }
+
+  /** What is wrong with settings of topics that are made at run time, besides what their keys say. */
+  problemOf(topic: TopicRow): string | undefined {
+    const [conflict] = conflictsWithNode(topic, this.#config)
+    return conflict === undefined ? undefined : `${conflict.path} = "${topic.archive}": expected ${conflict.expected}`
+  }
+
+  /** Servers that may lose what they have acknowledged. */
+  warnings(): readonly string[] {
+    return [...this.#entries.values()].flatMap(({ archive }) => archive.store.warning ?? [])
+  }
+}
+
+function archiveOf(row: ArchiveRow, store: ArchiveStore): Entry['archive'] {
+  const { name, packBytes, packAge, maxAge, deleteAfter, snapshotInterval } = { ...ARCHIVE_DEFAULTS, ...row }
+  return { name, store, packBytes, packAgeMs: packAge, maxAgeMs: maxAge, deleteAfterMs: deleteAfter, snapshotIntervalMs: snapshotInterval }
+}

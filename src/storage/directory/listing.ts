@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// Pages of the objects in a tree of directories, ascending by name. A page reads only the directories that its objects are in, and those on the way there.
+import type { OutsideDirectory } from '#base/port/backends'
+import type { StoredObject } from '#contract/client/pack-store'
+import { isObjectName, PAGE_OBJECTS } from '../backend.ts'
+
+/** By the path of a directory with its '/': the sorted paths in it. Those of directories end in '/', so that they sort as the names below them do. */
+type Contents = Map<string, readonly string[]>
+
+interface Page {
+  readonly prefix: string
+  readonly after: string
+  readonly signal: AbortSignal
+  /** Of the directories that are being walked. */
+  readonly contents: Contents
+  readonly objects: StoredObject[]
+}
+
+export class Listing {
+  readonly #directory: OutsideDirectory
+  /** Where the last full page has ended: the page that follows does not read a large directory again. */
+  #rest: Pick<Page, 'prefix' | 'after' | 'contents'> | undefined
+
+  constructor(directory: OutsideDirectory) {
+    this.#directory = directory
+  }
+
+  async page(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+    const contents = this.#rest?.prefix === prefix && this.#rest.after === after ? this.#rest.contents : new Map()
+    this.#rest = undefined
+    const page: Page = { prefix, after, signal, contents, objects: [] }
+    await this.#walk('', page)
+    const last = page.objects[PAGE_OBJECTS - 1]
+    if (last !== undefined) this.#rest = { prefix, after: last.name, contents }
+    return page.objects
+  }
+
+  async #walk(directory: string, page: Page): Promise<void> {
+    const { prefix, after, signal, contents, objects } = page
+    const paths = contents.get(directory) ?? (await this.#pathsIn(directory, signal))
+    contents.set(directory, paths)
+    for (const path of paths) {
+      if (path.endsWith('/')) {
+        const mayHold = (path.startsWith(prefix) || prefix.startsWith(path)) && (path > after || after.startsWith(path))
+        if (mayHold && isObjectName(path.slice(0, -1))) await this.#walk(path, page)
+      } else if (path > after && path.startsWith(prefix) && isObjectName(path)) {
+        const facts = await this.#directory.facts(path, signal)
+        if (facts !== undefined) objects.push({ name: path, bytes: facts.bytes })
+      }
+      if (objects.length === PAGE_OBJECTS) return
+    }
+    contents.delete(directory)
+  }
+
+  async #pathsIn(directory: string, signal: AbortSignal): Promise<readonly string[]> {
+    const entries = await this.#directory.entries(directory, signal)
+    return entries.map(({ name, isDirectory }) => `${directory}${name}${isDirectory ? '/' : ''}`).sort()
+  }
+}

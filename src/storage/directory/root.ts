@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Whether the directory of an archive is really there. A share that is not mounted leaves an empty directory on the local disk: packs must not go there, and
+// none may count as missing. So the first write leaves a mark in the archive, and each node notes in its own data that it has seen the mark.
+import { isInside, OUTSIDE_OF_DATA } from '#base/config/archive-check'
+import { ignoreFailure, isPlatformError } from '#base/error'
+import type { OutsideDirectory } from '#base/port/backends'
+import { type BackendGround, misconfigured, unreachable } from '../backend.ts'
+
+/** No object can have a name with '+'. */
+const MARK = '+robustmq-archive'
+const MARK_TEXT = 'This directory is an archive of RobustMQ. Nodes take it for not mounted while this file is missing.\n'
+/** In the data of the node: an empty file for each path. */
+const NOTES = 'archives-seen'
+
+export class Root {
+  readonly #ground: BackendGround
+  readonly #directory: OutsideDirectory
+  readonly #path: string
+  readonly #note: string
+  #wasSeen = false
+
+  constructor(ground: BackendGround, directory: OutsideDirectory, path: string) {
+    this.#ground = ground
+    this.#directory = directory
+    this.#path = path
+    this.#note = `${NOTES}/${ground.hashing.hash('sha256', Buffer.from(path)).toString('hex', 0, 8)}`
+  }
+
+  /** Rejects unless the archive is there. Resolves with false when it has no mark because it is new. */
+  async demand(signal: AbortSignal): Promise<boolean> {
+    if ((await this.#directory.facts(MARK, signal)) !== undefined) {
+      await this.noteSeen()
+      return true
+    }
+    if (this.#wasSeen || (await this.#ground.disk?.exists(this.#note))) {
+      // Another call may have made mark and note in the meantime.
+      if ((await this.#directory.facts(MARK, signal)) !== undefined) return true
+      const anew = `If it was emptied on purpose: touch ${this.#path}/${MARK}`
+      throw unreachable(`${this.#path} is not the archive that it was: is its file system mounted? ${anew}`)
+    }
+    if ((await this.#directory.facts('', signal)) !== undefined) return false
+    throw misconfigured(`there is no directory ${this.#path}: mount its file system, or create it: mkdir -p ${this.#path}`)
+  }
+
+  /** Before each write. */
+  async claim(signal: AbortSignal): Promise<void> {
+    if (await this.demand(signal)) return
+    const data = this.#ground.disk?.fullPath('')
+    if (data !== undefined && isInside(await this.#directory.realPath('', signal), await this.#directory.realPath(data, signal)))
+      throw misconfigured(`path = "${this.#path}": expected ${OUTSIDE_OF_DATA}`)
+    await this.#directory.write(MARK, [Buffer.from(MARK_TEXT)], signal).catch((error: unknown) => {
+      if (!isPlatformError(error) || error.detail['errno'] !== 'EEXIST') throw error
+    })
+    await this.#directory.syncDirectory('', signal)
+    await this.noteSeen()
+  }
+
+  /** Something of the archive was found. A full local disk must not keep packs from leaving it, so the note may fail: it is tried again after the next start. */
+  async noteSeen(): Promise<void> {
+    if (this.#wasSeen) return
+    this.#wasSeen = true
+    await this.#writeNote().catch(ignoreFailure)
+  }
+
+  async #writeNote(): Promise<void> {
+    const { disk } = this.#ground
+    if (disk === undefined || (await disk.exists(this.#note))) return
+    await disk.makeDirectory(NOTES)
+    await (await disk.open(this.#note, 'create')).close()
+    await disk.syncDirectory(NOTES)
+  }
+}

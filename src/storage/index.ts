@@ -1,0 +1,3 @@
+// SPDX-License-Identifier: Apache-2.0
+export type { ArchivePorts } from './backend.ts'
+export { type ArchiveDescription, ConfiguredArchives } from './configured-archives.ts'
