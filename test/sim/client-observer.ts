@@ -57,6 +57,8 @@ export interface ClientObserver {
   publishAcknowledged(message: TestMessage): void
   /** The server said that it has not stored the message. */
   publishRefused(message: TestMessage): void
+  /** Its session has ended before PUBACK or PUBREC came: it is not sent again. Told before `sessionBegan`. */
+  publishAbandoned(message: TestMessage): void
   /** `qos` enters the bounds of what may be delivered at once. */
   subscribeSent(client: string, filter: string, qos: Qos): void
   subscribed(client: string, filter: string): void

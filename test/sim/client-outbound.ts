@@ -41,10 +41,12 @@ export class ClientOutbound {
     return { packets, repeated: [...this.#publishes.values()] }
   }
 
-  /** The session is gone: what becomes of the messages in flight is unknown. */
-  discard(): void {
+  /** The session is gone: what becomes of the messages in flight is unknown. Returns those that had no answer at all. */
+  discard(): readonly TestMessage[] {
+    const unanswered = [...this.#publishes.values()]
     this.#publishes.clear()
     this.#releases.clear()
+    return unanswered
   }
 
   get hasRoom(): boolean {

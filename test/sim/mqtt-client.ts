@@ -303,7 +303,7 @@ export class MqttClient {
     if (this.#will !== undefined) this.#observer.willArmed(this.#will.message)
     this.#inbound.begin(packet.sessionPresent, serverDied, this.options.shares)
     if (!packet.sessionPresent) {
-      this.#outbound.discard()
+      for (const message of this.#outbound.discard()) this.#observer.publishAbandoned(message)
       this.#subscribed.clear()
       this.#observer.sessionBegan(this.options.id)
     } else this.#observer.sessionResumed(this.options.id)

@@ -3,11 +3,12 @@
 //
 //   must arrive      acknowledged, QoS 1 or 2 on both sides, and the subscription was effective before the publish began and has lasted
 //   exactly once     QoS 2 on both sides: one copy for each matching filter and session
-//   in order         first arrivals of one publisher, topic and QoS, within a session; delayed ones have no order
+//   in order         first arrivals of one publisher, topic and QoS, within a session; delayed ones have no order, and `flow-order.ts` has the exception of a cluster
 //   never            what was not sent, what was refused, the will of a client that said goodbye or is back in time, a will or a delayed message before its
 //                    time, a message after its lifetime, a lifetime longer than what is left of it
 import type { ClientObserver, ConnectionEnd, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client-observer.ts'
 import { SimFailure } from '../world.ts'
+import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import { HistoryChecker } from './history-checker.ts'
 import { Lifetimes } from './lifetimes.ts'
 import { RetainedChecker } from './retained-checker.ts'
@@ -15,8 +16,8 @@ import type { ShareChecker } from './share-checker.ts'
 import { type SubscriptionLife, SubscriptionModel, within } from './subscription-model.ts'
 import { WillChecker } from './will-checker.ts'
 
-interface Tracked {
-  readonly message: TestMessage
+interface Tracked extends OrderedPublish {
+  mayComeLate: boolean
   outcome: 'unknown' | 'acknowledged' | 'refused'
   repeats: number
   /** Who must get it, if it is acknowledged and the subscription lasts. */
@@ -56,8 +57,10 @@ export class DeliveryOracle implements ClientObserver {
   readonly #receipts = new Map<string, Map<string, Receipt>>()
   /** Who has ever got what, by client. */
   readonly #arrived = new Map<string, Set<string>>()
-  /** Highest sequence that arrived, by client, then by publisher, topic and QoS. */
-  readonly #sequences = new Map<string, Map<string, number>>()
+  /** By receiver. Of its present session. */
+  readonly #orders = new Map<string, FlowOrder>()
+  /** Begun so far, by client. */
+  readonly #sessions = new Map<string, number>()
   readonly #removedTopics = new Set<string>()
   /** Opened so far, by client. */
   readonly #connections = new Map<string, number>()
@@ -94,7 +97,8 @@ export class DeliveryOracle implements ClientObserver {
     if (due !== undefined) this.#settle(due, 'acknowledged')
     this.sessionEnded(client)
     this.#receipts.delete(client)
-    this.#sequences.delete(client)
+    this.#orders.delete(client)
+    this.#sessions.set(client, this.#sessionsOf(client) + 1)
   }
 
   sessionEnded(client: string): void {
@@ -132,6 +136,13 @@ export class DeliveryOracle implements ClientObserver {
     if ((this.#messages.get(message.payload)?.repeats ?? 0) > 0) return
     if (message.retain) this.retained.refused(message)
     this.#settle(message, 'refused')
+  }
+
+  publishAbandoned(message: TestMessage): void {
+    if (!this.#server.mayLag) return
+    if (message.retain) this.retained.abandoned(message)
+    const tracked = this.#messages.get(message.payload)
+    if (tracked !== undefined) tracked.mayComeLate = true
   }
 
   subscribeSent(client: string, filter: string, qos: Qos): void {
@@ -225,7 +236,8 @@ export class DeliveryOracle implements ClientObserver {
     if (this.#messages.has(message.payload)) throw new SimFailure(`the workload sent ${message.payload} twice as a new message`)
     const dueMs = message.delaySeconds === undefined ? undefined : this.#nowMs() + message.delaySeconds * 1000 - CLOCK_MS
     this.#noteDue(message)
-    this.#messages.set(message.payload, { message, outcome: 'unknown', repeats: 0, wanted, dueMs })
+    const session = this.#sessionsOf(message.publisher)
+    this.#messages.set(message.payload, { message, session, mayComeLate: false, outcome: 'unknown', repeats: 0, wanted, dueMs })
   }
 
   /** Of QoS 1 the server may store a repetition too, which is due later. */
@@ -266,18 +278,21 @@ export class DeliveryOracle implements ClientObserver {
     return this.#connections.get(client) ?? 0
   }
 
+  #sessionsOf(client: string): number {
+    return this.#sessions.get(client) ?? 0
+  }
+
   /** First arrivals come in the order of sending [MQTT-4.6.0-5]. Of a repeated publish, the first may have been before the subscription, or may have expired. */
-  #checkOrder(client: string, delivered: DeliveredMessage, { message, repeats, wanted }: Tracked): void {
+  #checkOrder(client: string, delivered: DeliveredMessage, tracked: Tracked): void {
+    const { message, repeats, wanted } = tracked
     if (message.delaySeconds !== undefined) return
     const wasWanted = wanted.some((life) => life.client === client && !life.ended)
     if (repeats > 0 && (!wasWanted || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
-    const sequences = within(this.#sequences, client, () => new Map<string, number>())
     // What nobody stores may still be under way from a node that its publisher has left.
     const life = message.qos === 0 ? this.#server.deaths : 0
     const flow = `${message.publisher} ${message.topic} ${message.qos} ${delivered.qos} ${life}`
-    const before = sequences.get(flow) ?? -1
-    if (message.sequence < before) this.#violated(client, delivered, `it came after sequence ${before} of the same flow (Q18)`)
-    sequences.set(flow, message.sequence)
+    const overtaker = within(this.#orders, client, () => new FlowOrder()).note(flow, tracked)
+    if (overtaker !== undefined) this.#violated(client, delivered, `it came after sequence ${overtaker} of the same flow (Q18)`)
   }
 
   #violated(client: string, delivered: DeliveredMessage, rule: string): never {

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether the stored history is what the publishes of the run can have left behind (D8, Q1, Q3, Q13): each acknowledged message of QoS 1 and 2 is there, once
 // for each time it was sent at QoS 1 and once otherwise, wills included, in the order of sending, at offsets that rise within a topic.
-import type { TestMessage } from '../client-observer.ts'
 import type { HistoryEntry } from '../history-reader.ts'
 import { SimFailure } from '../world.ts'
+import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import type { Lifetimes } from './lifetimes.ts'
 import { within } from './subscription-model.ts'
 
 /** What is known of a publish. */
-export interface KnownPublish {
-  readonly message: TestMessage
+export interface KnownPublish extends OrderedPublish {
   readonly outcome: 'unknown' | 'acknowledged' | 'refused'
   readonly repeats: number
 }
@@ -61,7 +60,7 @@ export class HistoryChecker {
 
   #countCopies(entries: readonly HistoryEntry[], fromMs: number): ReadonlyMap<string, number> {
     const copies = new Map<string, number>()
-    const sequences = new Map<string, number>()
+    const order = new FlowOrder()
     for (const { topic, payload } of entries) {
       if (payload === '') continue
       const publish = this.#publishes.get(payload)
@@ -74,17 +73,16 @@ export class HistoryChecker {
       const countMax = message.qos === 1 ? 1 + repeats : 1
       if (count > countMax)
         throw new SimFailure(`copy ${count} of ${payload} (QoS ${message.qos}) is stored, but it was sent ${countMax} times`)
-      if (count === 1 && message.delaySeconds === undefined) checkOrder(message, sequences)
+      if (count === 1 && message.delaySeconds === undefined) checkOrder(publish, order)
     }
     return copies
   }
 }
 
-function checkOrder({ publisher, topic, qos, sequence, payload }: TestMessage, sequences: Map<string, number>): void {
-  const flow = `${publisher} ${topic} ${qos}`
-  const before = sequences.get(flow) ?? -1
-  if (sequence < before) throw new SimFailure(`${payload} is stored after sequence ${before} of the same flow (Q18)`)
-  sequences.set(flow, sequence)
+function checkOrder(publish: KnownPublish, order: FlowOrder): void {
+  const { publisher, topic, qos, payload } = publish.message
+  const overtaker = order.note(`${publisher} ${topic} ${qos}`, publish)
+  if (overtaker !== undefined) throw new SimFailure(`${payload} is stored after sequence ${overtaker} of the same flow (Q18)`)
 }
 
 const placeOf = ({ topic, offset }: HistoryEntry): string => `${offset} ${topic}`

@@ -41,6 +41,12 @@ export class RetainedChecker {
     publish.acknowledgedMs = nowMs
   }
 
+  /** It may be stored at any time from now on: what its publisher sends later need not replace it. */
+  abandoned(message: TestMessage): void {
+    const publish = this.#find(message)
+    if (publish !== undefined) publish.lastSent = Number.POSITIVE_INFINITY
+  }
+
   refused(message: TestMessage): void {
     const publishes = this.#byTopic.get(message.topic) ?? []
     const at = publishes.findIndex((publish) => publish.message === message)

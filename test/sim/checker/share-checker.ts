@@ -113,6 +113,7 @@ export class ShareChecker implements ClientObserver {
   publishRepeated(): void {}
   publishAcknowledged(): void {}
   publishRefused(): void {}
+  publishAbandoned(): void {}
   unsubscribeSent(): void {}
   willSent(): void {}
   willArmed(): void {}

@@ -15,6 +15,7 @@ const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [50_173, 'a session that is saved when it is over has a shared group found that others do not use, and a message of QoS 2 comes twice'],
   [60_185, 'a message of QoS 2 is refused when it comes again, and the next one under its packet id is taken for it'],
   [70_228, 'a node that has just started says that a log which it does not know yet is empty'],
+  [310_034, 'a message that an ended session left without an answer comes after those of the next session, as it may'],
 ]
 
 for (const [seed, what] of FOUND)
