@@ -22,6 +22,8 @@ const META_SHARE = 3
 const ENGINE_SHARE = 3
 /** The same, for clusters that serve MQTT clients. */
 const BROKERS_SHARE = 5
+/** Of so many seeds one is run on a cluster that an operator changes. */
+const SCALING_SHARE = 12
 const FLAGS: readonly string[] = [
   '--hash',
   '--reference',
@@ -32,6 +34,7 @@ const FLAGS: readonly string[] = [
   '--brief',
   '--meta',
   '--brokers',
+  '--scaling',
   '--engine',
 ]
 
@@ -47,6 +50,8 @@ interface Arguments {
   readonly meta: boolean
   /** Only clusters that serve MQTT clients. */
   readonly brokers: boolean
+  /** Only such clusters that an operator changes meanwhile. */
+  readonly scales: boolean
   /** Only the stories of clusters with this in their names. */
   readonly story: string | undefined
   /** Only the engine, without brokers. */
@@ -73,8 +78,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME]\n',
       ].join('\n'),
@@ -93,7 +98,8 @@ async function main(): Promise<number> {
     (await runTopologies({ ...given, count: 1 })) ||
     (await runClusters(given)) ||
     (await runMetaClusters({ ...given, count: Math.ceil(given.count / META_SHARE) })) ||
-    runBrokerClusters({ ...given, count: Math.ceil(given.count / BROKERS_SHARE) })
+    (await runBrokerClusters({ ...given, count: Math.ceil(given.count / BROKERS_SHARE) })) ||
+    runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
   )
 }
 
@@ -176,7 +182,8 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     minimize: flags.has('--minimize'),
     topologies: flags.has('--topologies'),
     meta: flags.has('--meta'),
-    brokers: flags.has('--brokers') || story !== undefined,
+    brokers: flags.has('--brokers') || flags.has('--scaling') || story !== undefined,
+    scales: flags.has('--scaling'),
     story,
     engine: flags.has('--engine'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,

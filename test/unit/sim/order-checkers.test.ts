@@ -3,10 +3,17 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { DeliveryOracle } from '../../sim/checker/delivery-oracle.ts'
-import { ClientOutbound } from '../../sim/client-outbound.ts'
 import type { TestMessage } from '../../sim/client-observer.ts'
+import { ClientOutbound } from '../../sim/client-outbound.ts'
 
-const messageOf = (sequence: number): TestMessage => ({ publisher: 'source', sequence, topic: 't', qos: 2, retain: true, payload: `m${sequence}` })
+const messageOf = (sequence: number): TestMessage => ({
+  publisher: 'source',
+  sequence,
+  topic: 't',
+  qos: 2,
+  retain: true,
+  payload: `m${sequence}`,
+})
 
 /** The first session sends 0 to 3, and gets PUBCOMP for 0, PUBREC for 1, nothing for 2 and 3. The second session sends 4 and 5, and gets PUBCOMP for 5. */
 function twoSessions(isCluster: boolean): DeliveryOracle {
@@ -60,7 +67,12 @@ for (const [name, check] of [
       ['a message with PUBREC must not come late', true, [0, 4, 1, 5], /m1 .*after sequence 4/],
       ['unanswered messages keep their order among each other', true, [0, 5, 3, 2], /m2 .*after sequence 3/],
       ['an unanswered message must not overtake an answered one', true, [0, 2, 1, 5], /m1 .*after sequence 2/],
-      ['an unanswered message of a session that goes on must not come late, also behind a late one', true, [0, 5, 2, 4], /m4 .*after sequence 5/],
+      [
+        'an unanswered message of a session that goes on must not come late, also behind a late one',
+        true,
+        [0, 5, 2, 4],
+        /m4 .*after sequence 5/,
+      ],
     ] as const)
       it(what, () => assert.throws(() => check(twoSessions(isCluster), sequences), failure))
   })

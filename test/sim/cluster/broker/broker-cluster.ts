@@ -26,11 +26,12 @@ import { Supervisor } from '../supervisor.ts'
 import type { BrokerConfiguration } from './broker-configuration.ts'
 import { type BrokerProgram, composeBrokerNode, portOf } from './broker-program.ts'
 import { DatalessBrokers } from './dataless-brokers.ts'
+import { HoldingChecker } from './holding-checker.ts'
 import { Moves } from './moves.ts'
 
 export type BrokerNode = ClusterNode<BrokerProgram>
 
-type ClusterOrder = Parameters<typeof runCtl>[0]['order']
+export type ClusterOrder = Parameters<typeof runCtl>[0]['order']
 
 const ASK_MS = 500
 const ORDER_MS = 60_000
@@ -50,10 +51,11 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly peers: PeerNetwork
   readonly rpc: RpcNetwork
   readonly #random: SimRandom
-  readonly #nodes: readonly BrokerNode[]
+  readonly #nodes: BrokerNode[]
+  readonly #createNode: (id: NodeId) => BrokerNode
   readonly #brokers: DatalessBrokers
   /** Undefined where every node has every log. */
-  readonly moves: Moves | undefined
+  readonly holdings: HoldingChecker | undefined
   readonly #statuses: GroupStatuses
   readonly #frozen = new Set<NodeId>()
   /** Nodes that were told to leave: they end when they find that out. */
@@ -74,24 +76,22 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     // One that was away for long may find that the others have let it go.
     const isLeaving = (id: NodeId): boolean => isBrokerNode(id) || this.#removed.has(id)
     const surroundings = { world, peers: this.peers, network, log, probe, isLeaving }
-    this.#nodes = Array.from({ length: configuration.voters }, (_, at) => this.#create(at + 1, surroundings, realtimeOffsetMs))
+    this.#createNode = (id) => this.#create(id, surroundings, realtimeOffsetMs)
+    this.#nodes = Array.from({ length: configuration.voters }, (_, at) => this.#createNode(at + 1))
     this.#brokers = new DatalessBrokers(world, world.random.stream('brokers'), {
       count: configuration.brokers,
       admit: () => this.#operator().admitBroker('broker:1228'),
-      create: (id) => this.#create(id, surroundings, realtimeOffsetMs),
+      create: this.#createNode,
       isDisturbed: () => this.#isUnderFire,
     })
-    this.moves = configuration.moves
-      ? new Moves(world, world.random.stream('moves'), {
-          ids: this.#nodes.map(({ id }) => id),
-          running: () =>
-            this.running().flatMap(({ id, serving, program }) =>
-              serving && program !== undefined ? [{ id, engine: program.engine, groups: program.host.groups() }] : [],
-            ),
-          isDisturbed: () => this.#isUnderFire,
-          drain: (node, isDrained) => this.#operator().drain(node, isDrained),
-        })
-      : undefined
+    if (configuration.moves)
+      new Moves(world, world.random.stream('moves'), {
+        ids: this.#nodes.map(({ id }) => id),
+        isDisturbed: () => this.#isUnderFire,
+        drain: (node, isDrained) => this.#operator().drain(node, isDrained),
+      })
+    const scales = configuration.scaling !== undefined
+    this.holdings = configuration.moves || scales ? new HoldingChecker(world, () => this.#nodes, scales ? 2 : 1) : undefined
     new Supervisor(
       world,
       this.#random,
@@ -104,6 +104,17 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   nodes(): readonly BrokerNode[] {
     return this.#nodes
+  }
+
+  /** A machine that knows the cluster, and that the cluster does not know yet. */
+  add(): BrokerNode {
+    const node = this.#createNode(this.#nodes.length + 1)
+    this.#nodes.push(node)
+    return node
+  }
+
+  get isUnderFire(): boolean {
+    return this.#isUnderFire
   }
 
   /** All that are not lost for good. */
@@ -158,10 +169,10 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   /** From now on the ways are as bad as they were drawn. */
   disturb(): void {
-    const { peers, rpc, faults } = this.configuration
+    const { peers, rpc, faults, scaling } = this.configuration
     this.peers.conditions = peers
     this.rpc.conditions = rpc
-    this.#isUnderFire = Object.keys(faults).length > 0
+    this.#isUnderFire = Object.keys(faults).length > 0 || scaling !== undefined
   }
 
   /** What clients forgive after a disturbance, they forgive at any time until all is healed. */
@@ -184,7 +195,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   /** Asks any node. */
   #operator(): RpcAdminClient {
     const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Life(OPERATOR, 1))
-    return new RpcAdminClient(client, this.#random.pick(this.#nodes).id, ASK_MS * 10)
+    return new RpcAdminClient(client, this.#random.pick(this.#nodes.filter(({ ruined }) => !ruined)).id, ASK_MS * 10)
   }
 
   /** The node that leads a Raft group, as of the last time anybody was asked. */
@@ -207,7 +218,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, life)
     const admin = (node: NodeId, deadlineMs: number): RpcAdminClient => new RpcAdminClient(client, node, deadlineMs)
     const note = (line: string): void => this.#nodes[0]?.note(`operator: ${line}`)
-    const addresses = new Map(this.#nodes.map(({ id }) => [id, addressOf(id)]))
+    const addresses = new Map(this.#nodes.slice(0, this.configuration.voters).map(({ id }) => [id, addressOf(id)]))
     const clock = new NodeTime(1, 0, 0).clock(this.world, life, this.#random.stream('operator'))
     const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, isJson: false }
     return runCtl({ kind: 'ctl', order, options }, addresses, { admin, setPeers: () => {} }, clock, { out: note, err: note })

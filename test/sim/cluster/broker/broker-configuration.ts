@@ -24,6 +24,16 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly votersServe: boolean
   /** There are more nodes than replicas of a log, and these move between them. */
   readonly moves: boolean
+  /** Absent where the nodes that keep data stay the same. */
+  readonly scaling?: Scaling
+}
+
+/** What an operator does to three nodes with metadata and logs, and two brokers. */
+export interface Scaling {
+  /** The fourth node takes the place of one of the three. Otherwise it is an engine alone, and leaves again. */
+  readonly replaces: boolean
+  /** One disk has less free than `limits.disk_free_min`. Otherwise there is no such limit, and disks run full to their last byte. */
+  readonly reachesLimit: boolean
 }
 
 /** Disks are lost and clocks are off only where no client has promises to check by them. */
@@ -54,6 +64,10 @@ const PAYLOAD_BYTES_MAX = 400
 const MOVES_RATIO = 0.35
 /** Nodes with all roles take longer to start than those that only have a register: with a fault each second none would ever serve. */
 const FAULTS_APART = 4
+/** Faults and clients go on for about as long as the operator takes. */
+const SCALING_MS = 30_000
+const FULL_DISK_MS = 8_000
+export const DISK_FREE_MIN_BYTES = 8 * 1024 ** 3
 
 export function drawBrokerConfiguration(random: SimRandom): BrokerConfiguration {
   const drawn = drawClusterConfiguration(random.stream('cluster'))
@@ -90,6 +104,41 @@ export function drawBrokerConfiguration(random: SimRandom): BrokerConfiguration 
     ],
   }
 }
+
+/** Machines, ways, faults and clients as in any other run. */
+export function drawScalingConfiguration(random: SimRandom): BrokerConfiguration {
+  const drawn = drawBrokerConfiguration(random)
+  const own = random.stream('scaling')
+  const scaling = { replaces: own.chance(0.6), reachesLimit: own.chance(0.7) }
+  const { frozen: _, ...faults } = drawn.faults
+  const { burstMax, messagesPerClient } = drawn.workload
+  const actionMs = (SCALING_MS * (burstMax + 1)) / 2 / messagesPerClient
+  return {
+    ...drawn,
+    voters: 3,
+    brokers: 2,
+    moves: false,
+    votersServe: false,
+    scaling,
+    faults: scaling.reachesLimit ? faults : { ...faults, fullDisk: FULL_DISK_MS },
+    workload: { ...drawn.workload, durationMs: SCALING_MS, actionMs },
+    settings: withSettings(drawn.settings, [
+      // Each log leaves out one of four engines, and the next log another one: so the new engine is to vote in some.
+      'engine.stripes=2',
+      'engine.default_replicas=3',
+      'engine.retention.check_interval=1s',
+      `limits.disk_free_min=${scaling.reachesLimit ? DISK_FREE_MIN_BYTES : 0}`,
+    ]),
+  }
+}
+
+/** `own` in the place of drawn settings with the same keys. */
+export const withSettings = (drawn: readonly string[], own: readonly string[]): readonly string[] => [
+  ...drawn.filter((setting) => !own.some((other) => keyOf(other) === keyOf(setting))),
+  ...own,
+]
+
+const keyOf = (setting: string): string => setting.slice(0, setting.indexOf('='))
 
 /** Fewer than many runs of a single node have, as each costs several times as much here. */
 function bounded(drawn: WorkloadConfiguration): WorkloadConfiguration {

@@ -15,11 +15,13 @@ const STORY_SHARE = 3
 export interface BrokerArguments extends ClusterArguments {
   /** Nothing but the stories with this in their names, all with each seed. */
   readonly story: string | undefined
+  /** Runs in which an operator changes the cluster, and no stories. */
+  readonly scales: boolean
 }
 
 /** The exit code of the command. */
 export async function runBrokerClusters(given: BrokerArguments): Promise<number> {
-  const { from, count, hash, minimize, brief, tailLines, story: named } = given
+  const { from, count, hash, minimize, brief, tailLines, story: named, scales } = given
   if (named !== undefined) return playStories(named, given)
   const totals = { events: 0, published: 0, deliveries: 0, stored: 0, virtualMs: 0 }
   const reached: Reached = new Map()
@@ -27,13 +29,13 @@ export async function runBrokerClusters(given: BrokerArguments): Promise<number>
   for (let seed = from; seed < from + count; seed++) {
     let result: BrokerResult
     try {
-      result = await new BrokerSimulation({ seed }).run()
+      result = await new BrokerSimulation({ seed, scales }).run()
     } catch (error) {
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-      else await tell(minimize ? await smallest(seed, error) : { seed }, tailLines, error)
+      else await tell(minimize ? await smallest({ seed, scales }, error) : { seed, scales }, tailLines, error)
       return 1
     }
-    const story = storyOf(seed)
+    const story = scales ? undefined : storyOf(seed)
     if (story !== undefined && !(await play(seed, story, brief, tailLines))) return 1
     if (hash) process.stdout.write(`brokers ${seed} hash ${result.hash}\n`)
     totals.events += result.events
@@ -84,11 +86,11 @@ async function play(seed: number, story: BrokerStory, brief: boolean, tailLines:
 }
 
 /** The smallest run that fails in the same way. */
-async function smallest(seed: number, failure: unknown): Promise<BrokerOptions> {
-  const { faults, workload } = new BrokerSimulation({ seed }).configuration
+async function smallest(whole: BrokerOptions, failure: unknown): Promise<BrokerOptions> {
+  const { faults, workload } = new BrokerSimulation(whole).configuration
   const isSame = async (reduction: Reduction): Promise<boolean> =>
-    kindOf(await failureOf(new BrokerSimulation({ seed, ...reduction }))) === kindOf(failure)
-  return { seed, ...(await minimized(kindsOf(faults), workload.durationMs, isSame)) }
+    kindOf(await failureOf(new BrokerSimulation({ ...whole, ...reduction }))) === kindOf(failure)
+  return { ...whole, ...(await minimized(kindsOf(faults), workload.durationMs, isSame)) }
 }
 
 /** The same run again, with its trace. */
@@ -96,7 +98,7 @@ const tell = (options: BrokerOptions, tailLines: number, error: unknown): Promis
   explain(error, {
     again: new BrokerSimulation({ ...options, recording: true }),
     name: `cluster of brokers ${options.seed}`,
-    repeat: `--brokers --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
+    repeat: `${options.scales === true ? '--scaling' : '--brokers'} --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
     tailLines,
     sameBy: kindOf,
   })

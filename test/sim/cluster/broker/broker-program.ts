@@ -7,8 +7,9 @@ import { fitToDisk } from '#base/disk-limits'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { EngineService } from '#engine'
-import { RaftHost } from '#raft'
+import { type GroupStatus, RaftHost } from '#raft'
 import { composeNode } from '../../../../roles/compose/node.ts'
+import { GROUP } from '../../../../roles/group-ids.ts'
 import type { Life } from '../../life.ts'
 import { SimFailure } from '../../world.ts'
 import type { Program } from '../cluster-node.ts'
@@ -30,10 +31,15 @@ const FIRST_BROKER_PORT = 20_000
 /** Where the clients of a node connect to. */
 export const portOf = (node: NodeId): number => (isBrokerNode(node) ? FIRST_BROKER_PORT + node - BROKER_NODES_FROM : FIRST_PORT + node)
 
+/** Those that a node shares with others: a log in memory is a group of one node. */
+export const sharedGroupsOf = ({ engine, host }: BrokerProgram): readonly GroupStatus[] =>
+  host.groups().filter(({ id }) => id < GROUP.log || engine.describe(id - GROUP.log)?.storage !== 'memory')
+
 export function composeBrokerNode(life: Life, ports: Ports, configuration: BrokerConfiguration, world: MeetingWorld): BrokerProgram {
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
   const parts = clusterParts(life, configuration.host, world)
-  const cluster = configuration.moves ? { ...parts, bounds: { ...parts.bounds, spareAfterMs: SPARE_AFTER_MS } } : parts
+  const moves = configuration.moves || configuration.scaling !== undefined
+  const cluster = moves ? { ...parts, bounds: { ...parts.bounds, spareAfterMs: SPARE_AFTER_MS } } : parts
   const components = composeNode(ports, configOf(life.node, configuration), { unready: () => [], warnings: () => [], metrics }, cluster)
   const engine = components.find((component) => component instanceof EngineService)
   const host = components.find((component) => component instanceof RaftHost)
@@ -41,14 +47,18 @@ export function composeBrokerNode(life: Life, ports: Ports, configuration: Broke
   return { components, engine, host }
 }
 
-function configOf(node: NodeId, { voters, votersServe, host, settings }: BrokerConfiguration): Config {
+function configOf(node: NodeId, { voters, votersServe, host, settings, scaling }: BrokerConfiguration): Config {
   const isBroker = isBrokerNode(node)
-  const addresses = Array.from({ length: voters }, (_, at) => `${at + 1}=${addressOf(at + 1)}`).join(',')
+  const joins = !isBroker && node > voters
+  const known = [...Array.from({ length: voters }, (_, at) => at + 1), ...(joins ? [node] : [])]
+  const addresses = known.map((id) => `${id}=${addressOf(id)}`).join(',')
+  const roles = joins && scaling?.replaces === false ? 'engine' : 'meta,engine'
   const outcome = loadConfig({
     settings: [
       ...settings,
       isBroker ? 'roles=broker' : `node_id=${node}`,
-      ...(isBroker || votersServe ? [] : ['roles=meta,engine']),
+      ...(isBroker || votersServe ? [] : [`roles=${roles}`]),
+      ...(joins ? ['join=true'] : []),
       `meta_addrs={${addresses}}`,
       `meta.heartbeat_interval=${host.tickMs}ms`,
       `meta.election_timeout=${host.tickMs * host.timing.electionTicks}ms`,

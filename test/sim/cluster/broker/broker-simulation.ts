@@ -14,10 +14,11 @@ import { waitUntil } from '../liveness.ts'
 import type { Reduction } from '../minimize.ts'
 import { reduced } from '../reduced.ts'
 import { BrokerCluster, type BrokerNode } from './broker-cluster.ts'
-import { type BrokerConfiguration, drawBrokerConfiguration } from './broker-configuration.ts'
+import { type BrokerConfiguration, drawBrokerConfiguration, drawScalingConfiguration } from './broker-configuration.ts'
 import { portOf } from './broker-program.ts'
 import { OwnerChecker } from './owner-checker.ts'
 import { checkBeginnings, compareReplicas } from './replica-checker.ts'
+import { ScalingOperator } from './scaling-operator.ts'
 
 /** How long clients go on with a minority down. */
 const MINORITY_MS = 4_000
@@ -25,6 +26,8 @@ const MINORITY_MS = 4_000
 export interface BrokerOptions extends Partial<Reduction> {
   readonly seed: number
   readonly recording?: boolean
+  /** An operator changes the cluster meanwhile. */
+  readonly scales?: boolean
 }
 
 export interface BrokerResult {
@@ -49,10 +52,11 @@ export class BrokerSimulation {
   readonly #oracle: DeliveryOracle
   readonly #crowd: Crowd
 
-  constructor({ seed, recording = false, without = new Set(), faultsForMs = Number.POSITIVE_INFINITY }: BrokerOptions) {
+  constructor({ seed, recording = false, scales = false, without = new Set(), faultsForMs = Number.POSITIVE_INFINITY }: BrokerOptions) {
     const world = new World({ seed, recording })
     this.world = world
-    this.configuration = reduced(drawBrokerConfiguration(world.random.stream('broker configuration')), without)
+    const draw = scales ? drawScalingConfiguration : drawBrokerConfiguration
+    this.configuration = reduced(draw(world.random.stream('broker configuration')), without)
     const { network, workload } = this.configuration
     this.#faultsForMs = Math.min(faultsForMs, workload.durationMs)
     this.log = new LogCollector(world)
@@ -80,13 +84,21 @@ export class BrokerSimulation {
     const { world, configuration } = this
     await this.#allServe()
     this.#crowd.createClients(world.random.stream('clients'))
-    const isCalm = Object.keys(configuration.faults).length === 0 && configuration.workload.workerLeavesMs === undefined
+    const { scaling, faults, workload } = configuration
+    const isCalm = scaling === undefined && Object.keys(faults).length === 0 && workload.workerLeavesMs === undefined
     this.#crowd.createWorkers(world.random.stream('workers'), isCalm)
     this.#cluster.disturb()
-    const injected = new ClusterFaults(this.#cluster, world.random.stream('faults'), configuration.faults)
+    const injected = new ClusterFaults(this.#cluster, world.random.stream('faults'), faults)
+    const operator = scaling && new ScalingOperator(this.#cluster, world.random.stream('operator'), scaling)
     await world.runFor(this.#faultsForMs)
     injected.stop()
     this.#cluster.heal()
+    if (operator !== undefined)
+      await this.#until(
+        'the operator is done',
+        () => operator.left.length === 0,
+        () => operator.left,
+      )
     // A log with one replica waits for its node.
     const isReplicated = !configuration.settings.includes('engine.default_replicas=1')
     if ('frozen' in configuration.faults && isReplicated) await this.#proveMajority(world.random.stream('frozen'))
@@ -101,7 +113,7 @@ export class BrokerSimulation {
       .nodes()
       .flatMap(({ id, program }) => (program === undefined ? [] : [{ node: id, engine: program.engine }]))
     const stored = await world.runUntil(compareReplicas(replicas))
-    if (configuration.moves) checkBeginnings(replicas)
+    if (this.#cluster.holdings !== undefined) checkBeginnings(replicas)
     return {
       hash: this.hash(),
       events: world.events,
@@ -110,7 +122,7 @@ export class BrokerSimulation {
       deliveries: this.#oracle.deliveries,
       stored,
       faults: injected.counts(),
-      probes: new Map([...this.#probe.counts(), ...(this.#cluster.moves?.counts ?? [])]),
+      probes: new Map([...this.#probe.counts(), ...(this.#cluster.holdings?.counts ?? []), ...(operator?.counts ?? [])]),
     }
   }
 
@@ -135,9 +147,7 @@ export class BrokerSimulation {
     return this.#until('all nodes serve', () => this.#cluster.isServing)
   }
 
-  #until(what: string, holds: () => boolean): Promise<void> {
-    return waitUntil(this.world, this.configuration.host, what, holds, () =>
-      [this.#cluster.describe(), ...this.#crowd.restless()].join('\n  '),
-    )
+  #until(what: string, holds: () => boolean, details = () => this.#crowd.restless()): Promise<void> {
+    return waitUntil(this.world, this.configuration.host, what, holds, () => [this.#cluster.describe(), ...details()].join('\n  '))
   }
 }

@@ -9,6 +9,11 @@ for (const seed of [3, 10])
     await new BrokerSimulation({ seed }).run()
   })
 
+it('an engine joins, a node is replaced and a disk reaches its limit under faults: every promise is kept', async () => {
+  const { probes } = await new BrokerSimulation({ seed: 4, scales: true }).run()
+  for (const step of ['add', 'promote', 'votes', 'drain', 'remove', 'disk']) assert.equal(probes.get(`operator.${step}`), 1, step)
+})
+
 it('T5, T13: a cluster of brokers keeps every promise, and gives the same hash when it is run again', async () => {
   const hashes = []
   for (let time = 0; time < 2; time++) hashes.push((await new BrokerSimulation({ seed: 8 }).run()).hash)

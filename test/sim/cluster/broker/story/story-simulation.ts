@@ -7,7 +7,7 @@ import { SimNetwork } from '../../../network.ts'
 import { SimProbe } from '../../../probe.ts'
 import { World } from '../../../world.ts'
 import { BrokerCluster } from '../broker-cluster.ts'
-import { type BrokerConfiguration, drawBrokerConfiguration } from '../broker-configuration.ts'
+import { type BrokerConfiguration, drawBrokerConfiguration, withSettings } from '../broker-configuration.ts'
 import { OwnerChecker } from '../owner-checker.ts'
 import { compareReplicas } from '../replica-checker.ts'
 import { Stage } from './stage.ts'
@@ -81,12 +81,5 @@ const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, identif
   machine: { kv: { delayMs: 0.1, syncDelayMs: 2 }, disk: { delayMs: 0.1, syncDelayMs: 2 } },
   peers: { ...drawn.peers, delayMsMean: 1, reconnectMs: 100 },
   network: { ...drawn.network, delayMs: 1, stallRatio: 0, splitRatio: 0 },
-  settings: merged(drawn.settings, [REPLICAS, ...settings]),
+  settings: withSettings(drawn.settings, [REPLICAS, ...settings]),
 })
-
-const merged = (drawn: readonly string[], own: readonly string[]): readonly string[] => [
-  ...drawn.filter((setting) => !own.some((other) => keyOf(other) === keyOf(setting))),
-  ...own,
-]
-
-const keyOf = (setting: string): string => setting.slice(0, setting.indexOf('='))

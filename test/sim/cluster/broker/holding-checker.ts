@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// While replicas move between nodes, nobody may vote in a log without having all of it, and enough nodes must vote.
+import { GROUP } from '../../../../roles/group-ids.ts'
+import { SimFailure, type World } from '../../world.ts'
+import type { ClusterNode } from '../cluster-node.ts'
+import { type BrokerProgram, sharedGroupsOf } from './broker-program.ts'
+
+const LOOK_MS = 50
+
+type BrokerNode = ClusterNode<BrokerProgram>
+
+export class HoldingChecker {
+  readonly #world: World
+  readonly #nodes: () => readonly BrokerNode[]
+  readonly #votersMin: number
+  /** Replicas that were seen without all records, by group and node. */
+  readonly #partial = new Set<string>()
+  /** Of these, those that were seen with all of them later. */
+  readonly #filled = new Set<string>()
+
+  /** `votersMin`: each stored log has so many voters at all times, on machines that are not switched off for good. */
+  constructor(world: World, nodes: () => readonly BrokerNode[], votersMin: number) {
+    this.#world = world
+    this.#nodes = nodes
+    this.#votersMin = votersMin
+    this.#lookLater()
+  }
+
+  get counts(): ReadonlyMap<string, number> {
+    return new Map([
+      ['replicas.partial', this.#partial.size],
+      ['replicas.filled', this.#filled.size],
+    ])
+  }
+
+  #lookLater(): void {
+    this.#world.schedule('check', undefined, LOOK_MS, () => {
+      for (const { id, serving, program } of this.#nodes()) if (serving && program !== undefined) this.#look(id, program)
+      this.#lookLater()
+    })
+  }
+
+  #look(node: number, program: BrokerProgram): void {
+    for (const { id: group, conf, leader } of sharedGroupsOf(program)) {
+      if (group < GROUP.log) continue
+      const holding = program.engine.holdingOf(group - GROUP.log, node)
+      const name = `${group} ${node}`
+      if (holding !== 'whole') this.#partial.add(name)
+      else if (this.#partial.has(name)) this.#filled.add(name)
+      if (holding !== 'whole' && [...conf.voters, ...conf.outgoing].includes(node))
+        throw new SimFailure(`node ${node} votes in group ${group} and does not have all of its records`)
+      if (leader !== node) continue
+      const voters = this.#nodes().filter(({ id, ruined }) => !ruined && conf.voters.includes(id))
+      if (voters.length < this.#votersMin)
+        throw new SimFailure(`node ${node} leads group ${group}, of whose voters ${conf.voters} only ${voters.length} are left`)
+    }
+  }
+}

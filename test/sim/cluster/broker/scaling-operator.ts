@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// The operator of a cluster under load and faults: adds an engine, waits until it votes in logs, then drains and removes a node, all by the commands that a person would give, and gives
+// a command again when it has failed. Meanwhile the disk of a leader reaches its limit, and stays there until others lead.
+import type { GroupStatus } from '#raft'
+import { GROUP } from '../../../../roles/group-ids.ts'
+import type { SimRandom } from '../../random.ts'
+import { addressOf } from '../meta/meta-program.ts'
+import type { BrokerCluster, BrokerNode, ClusterOrder } from './broker-cluster.ts'
+import { DISK_FREE_MIN_BYTES, type Scaling } from './broker-configuration.ts'
+import { sharedGroupsOf } from './broker-program.ts'
+
+const PAUSE_MS_MEAN = 1_000
+const FILL_MS_MAX = 10_000
+const LOOK_MS = 100
+/** Less than must be free, and most of it is free: so the node makes no room, which would remove unread messages. */
+const LIMITED_DISK_BYTES = DISK_FREE_MIN_BYTES / 2
+
+export class ScalingOperator {
+  readonly #cluster: BrokerCluster
+  readonly #random: SimRandom
+  /** The step that each of its tasks is at. */
+  readonly #steps = new Map<'nodes' | 'disk', string>()
+  readonly #counts = new Map<string, number>()
+
+  constructor(cluster: BrokerCluster, random: SimRandom, { replaces, reachesLimit }: Scaling) {
+    this.#cluster = cluster
+    this.#random = random
+    const founders = [...cluster.nodes()]
+    const replaced = replaces ? random.pick(founders) : undefined
+    this.#begin('nodes', () => this.#changeNodes(replaced))
+    if (reachesLimit) this.#begin('disk', () => this.#fillDisk(founders.filter((node) => node !== replaced)))
+  }
+
+  /** What it waits for, as sentences. */
+  get left(): readonly string[] {
+    return [...this.#steps.values()].map((step) => `the operator waits for: ${step}`)
+  }
+
+  /** Steps that were done, and those of them that were done while faults went on. */
+  get counts(): ReadonlyMap<string, number> {
+    return this.#counts
+  }
+
+  #begin(task: 'nodes' | 'disk', work: () => Promise<void>): void {
+    this.#steps.set(task, 'its time')
+    work().then(
+      () => this.#steps.delete(task),
+      (error: unknown) => this.#cluster.world.fail(error),
+    )
+  }
+
+  async #changeNodes(replaced: BrokerNode | undefined): Promise<void> {
+    await this.#wait(this.#random.delayMs(PAUSE_MS_MEAN))
+    const fresh = this.#cluster.add()
+    await this.#give({ action: 'add', node: fresh.id, address: addressOf(fresh.id) })
+    if (replaced !== undefined) await this.#give({ action: 'promote', nodes: [fresh.id] })
+    this.#steps.set('nodes', `votes of node ${fresh.id} in logs`)
+    while (!groupsOf(fresh).some(({ id, conf }) => id >= GROUP.log && conf.voters.includes(fresh.id))) await this.#wait(LOOK_MS)
+    this.#count('votes')
+    const leaving = replaced ?? fresh
+    await this.#give({ action: 'drain', node: leaving.id })
+    await this.#give({ action: 'remove', node: leaving.id })
+    await this.#wait(this.#random.delayMs(PAUSE_MS_MEAN))
+    leaving.ruin()
+  }
+
+  async #fillDisk(nodes: readonly BrokerNode[]): Promise<void> {
+    await this.#wait(this.#random.fraction() * FILL_MS_MAX)
+    const node = nodes.find((one) => groupsOf(one).some(({ leader }) => leader === one.id)) ?? this.#random.pick(nodes)
+    this.#steps.set('disk', `other leaders than node ${node.id}, whose disk is at its limit`)
+    const follows = (): boolean => node.serving && groupsOf(node).every(({ leader }) => leader !== 0 && leader !== node.id)
+    for (let wasUnderFire: boolean | undefined; wasUnderFire === undefined || !follows(); await this.#wait(LOOK_MS)) {
+      // The end of the faults gives every disk its room back.
+      if (wasUnderFire !== this.#cluster.isUnderFire) node.limitDisk(LIMITED_DISK_BYTES)
+      wasUnderFire = this.#cluster.isUnderFire
+    }
+    node.limitDisk(undefined)
+    this.#count('disk')
+  }
+
+  async #give(order: ClusterOrder): Promise<void> {
+    this.#steps.set('nodes', Object.values(order).join(' '))
+    do await this.#wait(this.#random.delayMs(PAUSE_MS_MEAN))
+    while (!(await this.#cluster.order(order)))
+    this.#count(order.action)
+  }
+
+  #count(step: string): void {
+    this.#counts.set(`operator.${step}`, 1)
+    if (this.#cluster.isUnderFire) this.#counts.set(`operator.${step}.under-fire`, 1)
+  }
+
+  #wait(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#cluster.world.schedule('fault', undefined, delayMs, resolve))
+  }
+}
+
+const groupsOf = ({ serving, program }: BrokerNode): readonly GroupStatus[] =>
+  serving && program !== undefined ? sharedGroupsOf(program) : []
