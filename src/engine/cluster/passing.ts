@@ -76,6 +76,8 @@ export class Passing {
 
   /** Resolves when the other nodes know what is wanted, as far as they answer. */
   async known(): Promise<void> {
+    // The filters of one turn are told together.
+    await null
     this.#tell()
     await Promise.all([...this.#sources.values()].map((source) => source.known()))
   }

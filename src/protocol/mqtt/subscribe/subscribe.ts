@@ -89,7 +89,7 @@ export async function prepareSubscriptions(
   const rulesVersion = context.security.version
   const concerned = new ConcernedLogs(context.store)
   const reasonCodes: number[] = []
-  const granted: Granted[] = []
+  const grants: Promise<Granted | undefined>[] = []
   const names = new Set<string>()
   let count = session.subscriptions.size + session.shared.size + session.replays.size
   for (const named of requests) {
@@ -101,14 +101,24 @@ export async function prepareSubscriptions(
       refuse(session, named, known ? 0 : count) ||
       (!known && isNodeFull(session) ? REASON.quotaExceeded : REASON.success) ||
       (named.exclusive ? await claimExclusive(session, filter) : REASON.success)
-    const grant = refusal === REASON.success ? await register(session, concerned, named, identifier, replay) : undefined
-    if (grant !== undefined) {
-      if (!known) count++
-      granted.push(grant)
-      names.add(filter)
+    if (refusal !== REASON.success) {
+      reasonCodes.push(refusal)
+      continue
     }
-    reasonCodes.push(grant?.subscription.qos ?? (refusal || REASON.quotaExceeded))
+    const grant = register(session, concerned, named, identifier, replay)
+    // In a cluster each registration waits for other nodes, so plain filters wait together. A seat in a group may be refused, and a replay reads the logs: these take turns.
+    if ((isShared(filter) || replay !== undefined) && (await grant) === undefined) {
+      reasonCodes.push(REASON.quotaExceeded)
+      continue
+    }
+    // Its failure is thrown below.
+    grant.catch(() => undefined)
+    grants.push(grant)
+    if (!known) count++
+    names.add(filter)
+    reasonCodes.push(Math.min(named.request.qos, context.config.maxQos))
   }
+  const granted = (await Promise.all(grants)).filter((grant) => grant !== undefined)
   const subscriptions = granted.map(({ subscription }) => subscription)
   if (subscriptions.length > 0) await commit(session, subscriptions)
   return { granted, concerned, reasonCodes, rulesVersion }

@@ -10,6 +10,9 @@ const SLOW_MS = 2_500
 const LOOK_MS = 50
 /** Frames that are written though the other side is behind: answers, and filters. */
 const ANSWERS_MAX = 40
+/** Slower than a client, and quick enough to be waited for. */
+const SLOW_WAY_MS = 200
+const ARRIVAL_MS_MAX = 2_000
 
 export const NODE_STORIES: readonly BrokerStory[] = [
   {
@@ -63,6 +66,37 @@ export const NODE_STORIES: readonly BrokerStory[] = [
       if (!(await stage.world.runUntil(removal))) throw new StoryFailure(`node ${leaving.id} could not be removed`)
       await stage.act(() => leaving.ruin())
       await stage.runFor(2_000)
+    },
+  },
+  {
+    name: 'a message of QoS 0 is published at one node as soon as SUBACK has come from another, and the way between them is slow',
+    play: async (stage) => {
+      for (const home of stage.cluster.nodes()) {
+        const far = stage.random.pick(stage.others(home))
+        const [receiver, publisher, topic] = [`listener-${home.id}`, `source-${home.id}`, `t/${home.id}`]
+        const listener = stage.player(receiver, {}, { at: () => home.id, sessionExpirySeconds: 0 })
+        const source = stage.player(publisher, {}, { at: () => far.id })
+        await stage.ready()
+        stage.cluster.peers.slow(home.id, far.id, SLOW_WAY_MS)
+        const filter = stage.random.pick([topic, `${topic}/#`])
+        listener.client.subscribe([{ filter, qos: 0 }])
+        await stage.until('SUBACK has come', () => listener.client.isSubscribed(filter))
+        const payload = `${publisher}:0;`
+        source.client.publish({ publisher, sequence: 0, topic, qos: 0, retain: false, payload })
+        await stage.until('the message has come', () => stage.oracle.hasArrived(receiver, payload), ARRIVAL_MS_MAX)
+        stage.cluster.peers.slow(home.id, far.id, 0)
+      }
+    },
+  },
+  {
+    name: 'a client subscribes to many filters in one packet, and a way is slow: it waits for the other nodes once, not for each filter',
+    play: async (stage) => {
+      const home = stage.random.pick(stage.cluster.nodes())
+      const { client } = stage.player('listener', {}, { at: () => home.id })
+      await stage.ready()
+      stage.cluster.peers.slow(home.id, stage.random.pick(stage.others(home)).id, SLOW_WAY_MS)
+      client.subscribe(Array.from({ length: 100 }, (_, at) => ({ filter: `t/${at}`, qos: 1 })))
+      await stage.until('SUBACK has come', () => client.ready && client.isSubscribed('t/0'), ARRIVAL_MS_MAX)
     },
   },
 ]
