@@ -6,6 +6,7 @@ import { metric } from '../../cluster/process-figures.ts'
 import { Broker } from '../harness/broker.ts'
 import type { Client } from '../harness/client.ts'
 import type { Publish } from '../harness/decode.ts'
+import { HAS_OTHERS } from '../harness/nodes.ts'
 import type { Properties } from '../harness/wire.ts'
 
 const ALL = ['rocksdb', 'segment', 'memory'] as const
@@ -30,12 +31,16 @@ for (const storage of ALL) {
   suite(`type ${storage}, model independent`, { concurrency: true }, () => {
     const name = (): string => `${storage}/${broker.name()}`
 
-    test('D2 each topic has a log', async () => {
+    const isShared = storage === 'memory' && HAS_OTHERS
+
+    test(isShared ? 'D2 in a cluster topics in memory share their logs' : 'D2 each topic has a log', async () => {
       const count = `robustmq_engine_independent_logs{storage="${storage}"}`
       const publisher = await broker.client()
       const before = await metric(broker.server, count)
       for (const topic of [name(), name(), name()]) await publish(publisher, topic, ['a', 'b'])
-      assert.ok((await metric(broker.server, count)) >= before + 3)
+      const after = await metric(broker.server, count)
+      if (isShared) assert.equal(after, 0)
+      else assert.ok(after >= before + 3)
     })
 
     test('Q16 a wildcard that was there before its topics gets everything from the first message on, once and in order', async () => {
