@@ -8,14 +8,15 @@ import type { PeerConditions } from './conditions.ts'
 import { type LinkSurroundings, PeerLink } from './peer-link.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 
-const NODES_MAX = 64
+/** Above the ids of broker nodes, too. */
+const NODES_MAX = 2 ** 20
 const CLASSES: readonly TrafficClass[] = ['control', 'append']
 
 interface Endpoint {
   readonly life: Life
   readonly handler: TransportHandler
-  /** The latest incarnation of each node that was heard: earlier ones are not listened to any more (M4). */
-  readonly incarnations: Map<NodeId, number>
+  /** The latest process of each node that was heard: earlier ones are not listened to any more (M4). */
+  readonly heard: Map<NodeId, Life>
 }
 
 export class PeerNetwork implements LinkSurroundings {
@@ -40,12 +41,15 @@ export class PeerNetwork implements LinkSurroundings {
   forLife(life: Life): PeerTransport {
     let peers: ReadonlyMap<NodeId, string> | undefined
     let stopped = false
+    // As in production, a process that sends here is answered where it says it is.
+    const isKnown = (node: NodeId): boolean =>
+      peers === undefined || peers.has(node) || this.#endpoints.get(life.node)?.heard.get(node)?.alive === true
     return {
       start: async (handler) => {
-        this.#endpoints.set(life.node, { life, handler, incarnations: new Map() })
+        this.#endpoints.set(life.node, { life, handler, heard: new Map() })
       },
       send: (to, traffic, frame) => {
-        if (!life.alive || stopped || (peers !== undefined && !peers.has(to))) return
+        if (!life.alive || stopped || !isKnown(to)) return
         this.#link(life.node, to, traffic).send(life, frame)
       },
       sendSnapshot: (to, header, chunks) => life.guard(this.#sendSnapshot(life, to, header, chunks)),
@@ -127,8 +131,8 @@ export class PeerNetwork implements LinkSurroundings {
 
   hand(from: Life, to: NodeId, frame: Buffer): void {
     const endpoint = this.#endpoints.get(to)
-    if (endpoint === undefined || (endpoint.incarnations.get(from.node) ?? 0) > from.incarnation) return
-    endpoint.incarnations.set(from.node, from.incarnation)
+    if (endpoint === undefined || (endpoint.heard.get(from.node)?.incarnation ?? 0) > from.incarnation) return
+    endpoint.heard.set(from.node, from)
     endpoint.handler.onFrame(from.node, frame)
   }
 
