@@ -18,6 +18,8 @@ const SEGMENT_BYTES_MAX = 256 * MIB
 const WAL_PART = 1 / 16
 const WAL_BYTES_MIN = 16 * MIB
 const WAL_BYTES_MAX = 256 * MIB
+const ARCHIVE_CACHE_PART = 1 / 16
+const ARCHIVE_CACHE_BYTES_MAX = 1024 * MIB
 const SPARE_BYTES_MAX = 32 * MIB
 /** A table that the key-value store begins on a full disk, and the file of its log that follows, fit into the spare room twice. */
 const SPARE_PER_STORE_BUFFER = 4
@@ -68,5 +70,6 @@ export function fitToDisk(config: Config, sizeBytes: number): Config {
     wanted === Number.POSITIVE_INFINITY ? Math.floor(Math.min(max, Math.max(min, sizeBytes * part))) : wanted
   const segmentBytes = fitting(engine.segmentBytes, 1 / SEGMENTS_PER_DISK, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
   const walBytes = fitting(engine.walBytes, WAL_PART, Math.max(WAL_BYTES_MIN, mqtt.maxPacketSize), WAL_BYTES_MAX)
-  return { ...config, engine: { ...engine, segmentBytes, walBytes } }
+  const archiveCacheBytes = fitting(engine.archiveCacheBytes, ARCHIVE_CACHE_PART, 0, ARCHIVE_CACHE_BYTES_MAX)
+  return { ...config, engine: { ...engine, segmentBytes, walBytes, archiveCacheBytes } }
 }

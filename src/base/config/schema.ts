@@ -146,6 +146,13 @@ export const SCHEMA = section('', {
       auto: true,
       text: 'Size of a file of the storage type "segment"; of a log that belongs to one topic, at most 64MiB. Retention removes whole files. "auto": 1/64 of the disk, from 4MiB to 256MiB.',
     }),
+    archiveCacheBytes: size({
+      default: 'auto',
+      min: '0B',
+      max: '1024GiB',
+      auto: true,
+      text: 'Room on the local disk for what has been read from archives; used only when something is read from one. 0 for none. "auto": 1/16 of the disk, at most 1GiB.',
+    }),
     fsync: choice({
       default: 'always',
       values: ['always'],

@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+// The disk cache: a few files that are filled one after the other and removed whole, the least recently used first (D-932). What is in them is known in memory only, so nothing is
+// synced and a start removes them. No failure of the disk leaves this file: the caller is told that the bytes are not here.
+import { ignoreFailure, isPlatformError } from '#base/error'
+import type { Clock } from '#base/port/clock'
+import type { Disk, DiskFile } from '#base/port/disk'
+import type { Logger } from '#base/port/logger'
+import { Exclusive } from '../../../log/exclusive.ts'
+import { Gate } from './gate.ts'
+
+/** Who has bytes in a file. */
+export interface Tenant {
+  /** Its file stays, unless the whole cache is dropped. */
+  isPinned(): boolean
+  /** Its bytes have been written to that place; undefined when their file has been removed. */
+  moved(place: FilePlace | undefined): void
+}
+
+export interface FilePlace {
+  readonly file: CacheFile
+  readonly offset: number
+}
+
+interface CacheFile {
+  readonly handle: DiskFile
+  readonly tenants: Tenant[]
+  readonly reads: Set<Promise<unknown>>
+  bytes: number
+  /** What it counts for against the limit. */
+  weightBytes: number
+}
+
+const DIRECTORY = 'archive-cache'
+const FILE_COUNT = 32
+/** Less counts as so much: the limit on bytes then also bounds the tables in memory. */
+const TENANT_BYTES_MIN = 16 * 1024
+/** With one write they leave a thread of Node's pool of four to the logs. */
+const READS_MAX = 2
+/** Bytes that wait for the disk at most. What comes beyond is not kept. */
+const BACKLOG_BYTES_MAX = 48 * 1024 * 1024
+/** Nothing is written for so long after the disk has failed or has run short of room. */
+const PAUSE_MS = 60_000
+
+export class CacheFiles {
+  readonly #clock: Clock
+  readonly #disk: Disk
+  readonly #logger: Logger
+  readonly #limitBytes: () => number
+  /** The least recently used first. */
+  readonly #files = new Set<CacheFile>()
+  readonly #changes = new Exclusive()
+  readonly #reads = new Gate({ countMax: READS_MAX })
+  #filling: CacheFile | undefined
+  #nextNumber = 0
+  #backlogBytes = 0
+  #pausedUntilMs = Number.POSITIVE_INFINITY
+  #hasWarned = false
+
+  constructor(clock: Clock, disk: Disk, logger: Logger, limitBytes: () => number) {
+    this.#clock = clock
+    this.#disk = disk
+    this.#logger = logger
+    this.#limitBytes = limitBytes
+  }
+
+  get bytes(): number {
+    return [...this.#files].reduce((sum, file) => sum + file.bytes, 0)
+  }
+
+  /** 0 while nothing is written. */
+  get capacityBytes(): number {
+    return this.#clock.monotonic() < this.#pausedUntilMs ? 0 : this.#limitBytes()
+  }
+
+  /** The disk takes bytes more slowly than they come. */
+  get isBehind(): boolean {
+    return this.#backlogBytes > BACKLOG_BYTES_MAX / 2
+  }
+
+  async start(): Promise<void> {
+    await this.#changes.run(() => this.#removeAll())
+    this.#pausedUntilMs = Number.NEGATIVE_INFINITY
+  }
+
+  stop(): Promise<void> {
+    return this.drop(Number.POSITIVE_INFINITY)
+  }
+
+  drop(pauseMs = PAUSE_MS): Promise<void> {
+    this.#pause(pauseMs)
+    return this.#changes.run(() => this.#removeAll())
+  }
+
+  /** Tells the tenant where the bytes are, if they are kept. */
+  async write(bytes: Buffer, tenant: Tenant): Promise<void> {
+    if (this.#backlogBytes > BACKLOG_BYTES_MAX) return
+    this.#backlogBytes += bytes.length
+    await this.#changes.run(() => this.#write(bytes, tenant).catch((error: unknown) => this.#failed(error)))
+    this.#backlogBytes -= bytes.length
+  }
+
+  /** Undefined when the bytes can't be had. The caller checks those that it gets. */
+  async read({ file, offset }: FilePlace, skipped: number, length: number): Promise<Buffer | undefined> {
+    this.touch(file)
+    const read = this.#reads
+      .run(length, async () => (this.#files.has(file) ? await file.handle.read(offset + skipped, length) : undefined))
+      .catch(ignoreFailure)
+    file.reads.add(read)
+    const bytes = await read
+    file.reads.delete(read)
+    return bytes?.length === length ? bytes : undefined
+  }
+
+  touch(file: CacheFile): void {
+    if (this.#files.delete(file)) this.#files.add(file)
+  }
+
+  async #write(bytes: Buffer, tenant: Tenant): Promise<void> {
+    const capacity = this.capacityBytes
+    const weight = Math.max(TENANT_BYTES_MIN, bytes.length)
+    const isWanted = weight <= capacity / 2
+    // Also for bytes that are not wanted: the limit may have been lowered.
+    if (!(await this.#shrinkTo(isWanted ? capacity - weight : capacity)) || !isWanted) return
+    if (this.#filling === undefined || this.#filling.weightBytes >= capacity / FILE_COUNT) this.#filling = await this.#create()
+    const file = this.#filling
+    const offset = file.bytes
+    file.bytes += bytes.length
+    file.weightBytes += weight
+    file.tenants.push(tenant)
+    this.touch(file)
+    await file.handle.write(offset, [bytes])
+    this.#hasWarned = false
+    tenant.moved({ file, offset })
+  }
+
+  /** False when too much is pinned. */
+  async #shrinkTo(weightBytes: number): Promise<boolean> {
+    let excess = [...this.#files].reduce((sum, file) => sum + file.weightBytes, -weightBytes)
+    for (const file of [...this.#files]) {
+      if (excess <= 0) break
+      if (file.reads.size > 0 || file.tenants.some((tenant) => tenant.isPinned())) continue
+      excess -= file.weightBytes
+      await this.#close(file)
+      await this.#disk.remove(file.handle.path)
+    }
+    return excess <= 0
+  }
+
+  async #create(): Promise<CacheFile> {
+    if (this.#files.size === 0) await this.#disk.makeDirectory(DIRECTORY)
+    const handle = await this.#disk.open(`${DIRECTORY}/${this.#nextNumber++}.cache`, 'create')
+    const file: CacheFile = { handle, tenants: [], reads: new Set(), bytes: 0, weightBytes: 0 }
+    this.#files.add(file)
+    return file
+  }
+
+  async #close(file: CacheFile): Promise<void> {
+    this.#files.delete(file)
+    if (this.#filling === file) this.#filling = undefined
+    for (const tenant of file.tenants) tenant.moved(undefined)
+    await Promise.all(file.reads)
+    await file.handle.close().catch(ignoreFailure)
+  }
+
+  async #removeAll(): Promise<void> {
+    for (const file of [...this.#files]) await this.#close(file)
+    const names = (await this.#disk.list(DIRECTORY).catch(ignoreFailure)) ?? []
+    for (const name of names) await this.#disk.remove(`${DIRECTORY}/${name}`).catch(ignoreFailure)
+  }
+
+  async #failed(error: unknown): Promise<void> {
+    if (!isPlatformError(error)) throw error
+    if (!this.#hasWarned)
+      this.#logger.log('warn', 'the cache of archives cannot be written; it is emptied, and reads go to the archives', {
+        error: error.message,
+      })
+    this.#hasWarned = true
+    this.#pause(PAUSE_MS)
+    await this.#removeAll()
+  }
+
+  #pause(pauseMs: number): void {
+    this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#clock.monotonic() + pauseMs)
+  }
+}

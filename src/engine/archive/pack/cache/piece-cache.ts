@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Pieces that have been checked and decoded, for all readers together. Readers that want a piece at the same time share the work for it.
+import type { LoopShare } from '#base/loop-share'
+import { damagedPack, type Piece } from '../format/pack-directory.ts'
+import type { Decoded } from '../format/piece-codec.ts'
+import type { PackMetrics } from '../pack-metrics.ts'
+import { checksumOf, runSteps, type Steps } from '../steps.ts'
+import type { ExtentCache, PackSource } from './extent-cache.ts'
+import { Lru } from './lru.ts'
+
+export type Decode<T> = (bytes: Buffer) => Steps<T>
+
+export class PieceCache {
+  readonly #share: LoopShare
+  readonly #metrics: PackMetrics
+  readonly #extents: ExtentCache
+  readonly #decoded: Lru<number, Decoded>
+  readonly #underWay = new Map<number, Promise<Decoded>>()
+
+  constructor(share: LoopShare, metrics: PackMetrics, extents: ExtentCache, bytesMax: number) {
+    this.#share = share
+    this.#metrics = metrics
+    this.#extents = extents
+    this.#decoded = new Lru(bytesMax, ({ weightBytes }) => weightBytes)
+  }
+
+  get bytes(): number {
+    return this.#decoded.weight
+  }
+
+  /** Whether the piece is here or under way. */
+  has(source: PackSource, index: number): boolean {
+    return this.#decoded.has(source.keyBase + index) || this.#underWay.has(source.keyBase + index)
+  }
+
+  /** A piece is always asked for with the same `decode`. Rejects as `PackStore.read` does. */
+  get<T extends Decoded>(source: PackSource, piece: Piece, decode: Decode<T>): T | Promise<T> {
+    const key = source.keyBase + piece.index
+    const known = this.#decoded.get(key) ?? this.#underWay.get(key)
+    if (known !== undefined) {
+      this.#metrics.pieces.memory.add(1)
+      return known as T | Promise<T>
+    }
+    const loading = this.#load(source, piece, decode).finally(() => this.#underWay.delete(key))
+    this.#underWay.set(key, loading)
+    return loading
+  }
+
+  clear(): void {
+    this.#decoded.clear()
+  }
+
+  async #load<T extends Decoded>(source: PackSource, piece: Piece, decode: Decode<T>): Promise<T> {
+    for (;;) {
+      const { bytes, from } = await this.#extents.take(source, piece)
+      const decoded = bytes && (await runSteps(this.#share, checkAndDecode(bytes, piece, decode)))
+      if (decoded !== undefined) {
+        this.#metrics.pieces[from].add(1)
+        this.#decoded.set(source.keyBase + piece.index, decoded)
+        return decoded
+      }
+      // So the next round, and the next reader, get what the archive has now.
+      this.#extents.discard(source, piece)
+      if (from !== 'disk') throw damagedPack(source.name, `the CRC of ${piece.length} bytes at ${piece.offset} does not match`)
+      this.#metrics.cacheFaults.add(1)
+    }
+  }
+}
+
+function* checkAndDecode<T>(bytes: Buffer, { crc }: Piece, decode: Decode<T>): Steps<T | undefined> {
+  return (yield* checksumOf(bytes)) === crc ? yield* decode(bytes) : undefined
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+// The limits on the work for one store. Each store has its own, so that one that hangs holds up no other.
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { ByteRange, PackStore } from '#contract/client/pack-store'
+import type { PackMetrics } from '../pack-metrics.ts'
+import { Gate } from './gate.ts'
+
+const MIB = 1024 * 1024
+/** Each session waits with one read at most. */
+const READS_WAITING_MAX = 100_000
+const EXPECTED_WAITING_MAX = 1024
+
+export class StoreLane {
+  readonly #store: PackStore
+  readonly #metrics: PackMetrics
+  readonly #requests = new Gate({ countMax: 24, bytesMax: 24 * MIB })
+  /** Apart from the others: local records wait for a confirmation before they make room. */
+  readonly #confirmations = new Gate({ countMax: 4 })
+  /** Reads, by the bytes of the cells that they hold. */
+  readonly #reads = new Gate({ countMax: 64, bytesMax: 32 * MIB })
+  /** Packs that are fetched before a reader comes to them. */
+  readonly #expected = new Gate({ countMax: 16 })
+  #closedBy: Error | undefined
+
+  constructor(store: PackStore, metrics: PackMetrics) {
+    this.#store = store
+    this.#metrics = metrics
+  }
+
+  /** Readers wait for their turn, and nothing should be fetched on a guess. */
+  get isBusy(): boolean {
+    return this.#reads.waitingCount > 0 || this.#expected.waitingCount >= EXPECTED_WAITING_MAX
+  }
+
+  request(name: string, range: ByteRange): Promise<Buffer> {
+    return this.#requests.run(range.length, () => this.#ask(name, range))
+  }
+
+  requestUrgently(name: string, range: ByteRange): Promise<Buffer> {
+    return this.#confirmations.run(range.length, () => this.#ask(name, range))
+  }
+
+  async admitRead<T>(bytes: number, read: () => Promise<T>): Promise<T> {
+    if (this.#reads.waitingCount >= READS_WAITING_MAX)
+      throw new PlatformError(ERROR_CODES.unreachable, `${READS_WAITING_MAX} reads wait for the archive already; try again later`)
+    return await this.#reads.run(bytes, read)
+  }
+
+  admitExpected(fetch: () => Promise<void>): Promise<void> {
+    return this.#expected.run(0, fetch)
+  }
+
+  /** What waits, and every later request, rejects with the error. */
+  close(error: Error): void {
+    this.#closedBy = error
+    this.#refuseWaiting(error)
+  }
+
+  #refuseWaiting(error: Error): void {
+    for (const gate of [this.#requests, this.#confirmations, this.#reads, this.#expected]) gate.refuseWaiting(error)
+  }
+
+  async #ask(name: string, { offset, length }: ByteRange): Promise<Buffer> {
+    if (this.#closedBy !== undefined) throw this.#closedBy
+    this.#metrics.requests.add(1)
+    try {
+      const [bytes] = await this.#store.read(name, [{ offset, length }])
+      this.#metrics.bytes.add(length)
+      return bytes as Buffer
+    } catch (error) {
+      this.#metrics.failures.add(1)
+      // Otherwise a thousand readers would wait for the time limit of the store one after the other.
+      if (isPlatformError(error, ERROR_CODES.unreachable)) this.#refuseWaiting(error)
+      throw error
+    }
+  }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which columns of a pack may have a topic that matches, by its directory alone.
+import { literalPrefix, matches } from '#base/topic-filter'
+import type { FilterSet } from '../../log/filter-set.ts'
+import { BOUND_LENGTH_MAX, boundOf, type ColumnBounds, type PackDirectory } from './format/pack-directory.ts'
+import { sharedLength } from './format/piece-codec.ts'
+import { STEP_ITEMS, type Steps } from './steps.ts'
+
+/** Ascending. */
+export function* chooseColumns({ columns, bloom }: PackDirectory, filters: FilterSet): Steps<number[]> {
+  if (filters.all) return [...columns.keys()]
+  const chosen = new Set<number>()
+  let looked = 0
+  const chooseTopic = (topic: string): void => {
+    if (!bloom.mayHave(topic)) return
+    const bound = boundOf(topic)
+    for (let at = firstReaching(columns, bound); at < columns.length && (columns[at] as ColumnBounds).first <= bound; at++) chosen.add(at)
+  }
+  for (const topic of filters.exact) {
+    chooseTopic(topic)
+    if (++looked % STEP_ITEMS === 0) yield
+  }
+  for (const filter of filters.wildcards) {
+    const prefix = literalPrefix(filter)
+    // 'a/#' matches 'a', which is not sorted among the topics that begin with 'a/'.
+    if (prefix !== '' && filter === `${prefix}#`) chooseTopic(prefix.slice(0, -1))
+    const bound = boundOf(prefix)
+    for (let at = firstReaching(columns, bound); at < columns.length; at++) {
+      const column = columns[at] as ColumnBounds
+      if (column.first > bound && !column.first.startsWith(bound)) break
+      if (!chosen.has(at) && mayMatch(filter, column)) chosen.add(at)
+      if (++looked % STEP_ITEMS === 0) yield
+    }
+    if (++looked % STEP_ITEMS === 0) yield
+  }
+  return [...chosen].sort((a, b) => a - b)
+}
+
+/** The first column that does not end before `bound`. */
+function firstReaching(columns: readonly ColumnBounds[], bound: string): number {
+  let [low, high] = [0, columns.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((columns[middle] as ColumnBounds).last < bound) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+/** Compares the filter with the levels that all topics of the column begin with. */
+function mayMatch(filter: string, { first, last }: ColumnBounds): boolean {
+  if (filter === '#') return !(first.startsWith('$') && last.startsWith('$'))
+  if (first === last && first.length < BOUND_LENGTH_MAX) return matches(filter, first)
+  const shared = first.slice(0, sharedLength(first, last)).split('/').slice(0, -1)
+  const levels = filter.split('/')
+  for (const [at, level] of shared.entries()) {
+    if (levels[at] === '#') return true
+    if (levels[at] !== '+' && levels[at] !== level) return false
+  }
+  return levels.length > shared.length
+}

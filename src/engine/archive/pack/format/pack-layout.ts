@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides where the records of a pack go: cuts positions into bands and topics into columns. Copies nothing.
+import { assert } from '#base/assert'
+import { SortedKeys } from '#base/sorted-keys'
+import { BATCH_HEADER_BYTES, RECORD_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { STEP_ITEMS, type Steps } from '../steps.ts'
+import { MarksWriter } from './piece-codec.ts'
+import { TopicBloom } from './topic-bloom.ts'
+import { varintBytes, zigzag } from './varint.ts'
+
+/** Readers do not depend on any of these. */
+export interface PackShape {
+  /** A reader of all topics has one band in memory. */
+  readonly bandBytes: number
+  readonly bandRecords: number
+  /** A reader of one topic gets this part of a pack. Topics are not divided, so there may be up to twice as many columns. */
+  readonly columnCount: number
+  /** Fewer bytes are not worth a request. */
+  readonly columnBytesMin: number
+}
+
+export const USUAL_SHAPE: PackShape = { bandBytes: 2 * 1024 * 1024, bandRecords: 32_768, columnCount: 128, columnBytesMin: 64 * 1024 }
+
+export interface TopicPlace {
+  /** Of its name and its records. */
+  bytes: number
+  column: number
+  /** Among the names of the column. */
+  index: number
+}
+
+/** The records of a pack by their number, counted through all batches. */
+export interface Survey {
+  readonly bands: readonly BandPlan[]
+  readonly topics: ReadonlyMap<string, TopicPlace>
+  readonly sorted: SortedKeys
+  readonly topicOf: readonly TopicPlace[]
+  /** What each record takes in its cell. */
+  readonly bytesOf: Uint32Array
+  readonly deltaOf: Uint32Array
+  readonly bytes: number
+  readonly positionCount: number
+  readonly oldestMs: number
+  readonly newestPackedMs: number | undefined
+}
+
+/** Append times that one mark stands for. */
+const MARK_MS = 100
+/** The width of `topic` in a record. */
+const COLUMN_TOPICS_MAX = 0xffff
+
+export class BandPlan {
+  readonly position: number
+  readonly timeMs: number
+  newestMs: number
+  bytes = 0
+  recordCount = 0
+  readonly #times = new MarksWriter()
+  /** Where and when the mark began that is not written yet. */
+  #markPosition: number
+  #markMs: number
+
+  constructor(position: number, timeMs: number) {
+    this.position = this.#markPosition = position
+    this.timeMs = this.newestMs = this.#markMs = timeMs
+  }
+
+  /** Returns what the record takes in its cell. */
+  add(record: RecordCursor, timeMs: number): number {
+    if (timeMs >= this.#markMs + MARK_MS) {
+      this.#times.add(this.#markPosition, this.newestMs)
+      this.#markPosition = record.position
+      this.#markMs = timeMs
+    }
+    if (timeMs > this.newestMs) this.newestMs = timeMs
+    const bytes = varintBytes(zigzag(timeMs - this.timeMs)) + record.end - record.start
+    this.bytes += bytes
+    this.recordCount++
+    return bytes
+  }
+
+  /** The piece `times`. Called once, after the last record. */
+  closeTimes(): Buffer {
+    this.#times.add(this.#markPosition, this.newestMs)
+    return this.#times.written
+  }
+}
+
+export function* survey(batches: readonly RecordBatch[], shape: PackShape): Steps<Survey> {
+  const countMax = yield* recordCountMax(batches)
+  const [bytesOf, deltaOf] = [new Uint32Array(countMax), new Uint32Array(countMax)]
+  const [topics, sorted, cursor] = [new Map<string, TopicPlace>(), new SortedKeys(), new RecordCursor()]
+  const topicOf: TopicPlace[] = []
+  const bands: BandPlan[] = []
+  let band: BandPlan | undefined
+  let newestPackedMs: number | undefined
+  let [bytes, positionCount, end, oldestMs] = [0, 0, 0, Number.POSITIVE_INFINITY]
+  for (const batch of batches) {
+    const timeMs = batch.appendTimeMs
+    const places = new Array<TopicPlace | undefined>(batch.topics.length)
+    oldestMs = Math.min(oldestMs, timeMs)
+    for (cursor.reset(batch); cursor.next(); ) {
+      assert(cursor.position >= end, 'the records of a pack ascend')
+      end = cursor.position + cursor.count
+      if (band === undefined || band.bytes + cursor.end - cursor.start > shape.bandBytes || band.recordCount === shape.bandRecords) {
+        band = new BandPlan(cursor.position, timeMs)
+        bands.push(band)
+      }
+      const name = batch.topics[cursor.topic] as string
+      let place = places[cursor.topic] ?? topics.get(name)
+      if (place === undefined) {
+        place = { bytes: name.length, column: 0, index: 0 }
+        bytes += name.length
+        topics.set(name, place)
+        sorted.add(name)
+      }
+      places[cursor.topic] = place
+      const taken = band.add(cursor, timeMs)
+      place.bytes += taken
+      bytes += taken
+      positionCount += cursor.count
+      const packed = cursor.packed
+      if (packed !== undefined) newestPackedMs = Math.max(newestPackedMs ?? 0, packed.newestMs)
+      bytesOf[topicOf.length] = taken
+      deltaOf[topicOf.length] = cursor.position - (bands[0] as BandPlan).position
+      if (topicOf.push(place) % STEP_ITEMS === 0) yield
+    }
+  }
+  assert(bands[0] !== undefined && end - bands[0].position < 2 ** 32, 'a pack has records, and their positions span less than 2^32')
+  return { bands, topics, sorted, topicOf, bytesOf, deltaOf, bytes, positionCount, oldestMs, newestPackedMs }
+}
+
+function* recordCountMax(batches: readonly RecordBatch[]): Steps<number> {
+  let count = 0
+  for (let index = 0; index < batches.length; index++) {
+    const batch = batches[index] as RecordBatch
+    count += Math.min(batch.recordCount, Math.floor((batch.recordsEnd - BATCH_HEADER_BYTES) / RECORD_HEADER_BYTES))
+    if (index % STEP_ITEMS === 0) yield
+  }
+  return count
+}
+
+/** Gives each topic its place, and returns the topics of each column. A topic with many bytes gets a column of its own, so that its neighbours stay cheap to read. */
+export function* cutColumns({ topics, sorted, bytes }: Survey, shape: PackShape): Steps<{ columns: string[][]; bloom: TopicBloom }> {
+  const bytesMax = Math.max(shape.columnBytesMin, bytes / shape.columnCount)
+  const bloom = TopicBloom.sizedFor(topics.size)
+  let column: string[] = []
+  let columnBytes = 0
+  const columns = [column]
+  for (const name of sorted.after(undefined)) {
+    const place = topics.get(name) as TopicPlace
+    if (column.length > 0 && (columnBytes + place.bytes > bytesMax || column.length === COLUMN_TOPICS_MAX)) {
+      column = []
+      columnBytes = 0
+      columns.push(column)
+    }
+    place.column = columns.length - 1
+    place.index = column.push(name) - 1
+    columnBytes += place.bytes
+    bloom.add(name)
+    if (place.index % STEP_ITEMS === 0) yield
+  }
+  return { columns, bloom }
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// Numbers of variable length: seven bits in a byte, the lowest first, the high bit set in all bytes but the last. All safe integers that are not negative.
+import { assert } from '#base/assert'
+
+/** A difference as a number that is not negative: 0, -1, 1, -2 become 0, 1, 2, 3. */
+export const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
+export const unzigzag = (value: number): number => (value % 2 === 1 ? -(value + 1) / 2 : value / 2)
+
+export function varintBytes(value: number): number {
+  let count = 1
+  for (let limit = 0x80; value >= limit; limit *= 0x80) count++
+  return count
+}
+
+/** Returns the place after the number. */
+export function writeVarint(into: Buffer, value: number, from: number): number {
+  let at = from
+  let rest = value
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) into[at++] = (rest & 0x7f) | 0x80
+  into[at] = rest
+  return at + 1
+}
+
+export class VarintWriter {
+  #bytes = Buffer.allocUnsafe(256)
+  #at = 0
+
+  get written(): Buffer {
+    return this.#bytes.subarray(0, this.#at)
+  }
+
+  number(value: number): void {
+    this.#makeRoom(varintBytes(value))
+    this.#at = writeVarint(this.#bytes, value, this.#at)
+  }
+
+  uint32(value: number): void {
+    this.#makeRoom(4)
+    this.#at = this.#bytes.writeUInt32BE(value, this.#at)
+  }
+
+  /** Their length, then the bytes. */
+  bytes(bytes: Buffer): void {
+    this.number(bytes.length)
+    this.#makeRoom(bytes.length)
+    this.#at += bytes.copy(this.#bytes, this.#at)
+  }
+
+  /** Its length in bytes, then UTF-8. */
+  text(text: string): void {
+    const length = Buffer.byteLength(text)
+    this.number(length)
+    this.#makeRoom(length)
+    this.#at += this.#bytes.write(text, this.#at)
+  }
+
+  #makeRoom(length: number): void {
+    if (this.#at + length <= this.#bytes.length) return
+    const larger = Buffer.allocUnsafe(2 * (this.#at + length))
+    this.#bytes.copy(larger, 0, 0, this.#at)
+    this.#bytes = larger
+  }
+}
+
+/** For bytes that a checksum has vouched for. */
+export class VarintReader {
+  readonly #bytes: Buffer
+  at = 0
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes
+  }
+
+  get isAtEnd(): boolean {
+    return this.at >= this.#bytes.length
+  }
+
+  number(): number {
+    let value = 0
+    for (let factor = 1; ; factor *= 0x80) {
+      const byte = this.#bytes[this.at++]
+      assert(byte !== undefined, 'a number ends within its piece')
+      value += (byte & 0x7f) * factor
+      if (byte < 0x80) return value
+    }
+  }
+
+  uint32(): number {
+    this.at += 4
+    return this.#bytes.readUInt32BE(this.at - 4)
+  }
+
+  bytes(): Buffer {
+    const length = this.number()
+    this.at += length
+    return this.#bytes.subarray(this.at - length, this.at)
+  }
+
+  text(): string {
+    const length = this.number()
+    this.at += length
+    return this.#bytes.toString('utf8', this.at - length, this.at)
+  }
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// One pack with its directory at hand: which pieces a reader needs now, which it will need next, and those pieces decoded.
+import type { Position } from '#contract/client/engine-client'
+import { bytesOf, type ExtentCache, type PackSource } from './cache/extent-cache.ts'
+import type { PieceCache } from './cache/piece-cache.ts'
+import type { PackDirectory, Piece } from './format/pack-directory.ts'
+import { decodeCell, decodeMarks, decodeNames, type Marks } from './format/piece-codec.ts'
+import type { LoadedBand, NamedCell } from './page-builder.ts'
+
+/** The cells of some columns in the bands [from, to). */
+export interface Area {
+  readonly columns: readonly number[]
+  readonly from: number
+  readonly to: number
+}
+
+const MIB = 1024 * 1024
+/** Cells that are fetched together: all of a pack of the usual size. */
+const WINDOW_BYTES = 20 * MIB
+/** The next window is requested when a reader has fewer bytes than these before it. */
+const LEAD_BYTES = 8 * MIB
+/** Packs that nobody reads yet leave room for the windows of those that are being read. */
+const EXPECTED_PART = 2 / 3
+
+export class OpenPack {
+  readonly source: PackSource
+  readonly directory: PackDirectory
+  readonly #extents: ExtentCache
+  readonly #pieces: PieceCache
+
+  constructor(extents: ExtentCache, pieces: PieceCache, source: PackSource, directory: PackDirectory) {
+    this.#extents = extents
+    this.#pieces = pieces
+    this.source = source
+    this.directory = directory
+  }
+
+  /** The cells of the columns that may have positions in [from, to). */
+  areaOf(columns: readonly number[], { from, to }: { readonly from: Position; readonly to: Position }): Area {
+    return { columns, from: this.directory.bandAt(from), to: this.directory.bandAt(to - 1) + 1 }
+  }
+
+  /** The first bands of the area, as many as fit into `bytesMax`, and one in any case. */
+  beginningOf(area: Area, bytesMax: number): Area & { readonly bytes: number } {
+    const { directory } = this
+    let [to, bytes] = [area.from, 0]
+    for (; to < area.to; to++) {
+      let more = 0
+      for (const column of area.columns) more += directory.lengthOf(directory.numbers.cell(column, to))
+      if (to > area.from && bytes + more > bytesMax) break
+      bytes += more
+    }
+    return { ...area, to, bytes }
+  }
+
+  /** The bands of `needed`. `rest` begins with them, and is what the reader will go on with. */
+  async load(needed: Area, rest: Area): Promise<LoadedBand[]> {
+    const pieces = this.#piecesOf(needed)
+    if (!pieces.every(({ index }) => this.#pieces.has(this.source, index))) this.#request(needed, rest)
+    const { numbers } = this.directory
+    const isNames = new Set(needed.columns.map((column) => numbers.names(column)))
+    const decoded = await Promise.all(
+      pieces.map((piece) =>
+        isNames.has(piece.index) ? this.#pieces.get(this.source, piece, decodeNames) : this.#pieces.get(this.source, piece, decodeCell),
+      ),
+    )
+    const byIndex = new Map(pieces.map(({ index }, at) => [index, decoded[at]]))
+    const bands: LoadedBand[] = []
+    for (let band = needed.from; band < needed.to; band++) {
+      const cells = needed.columns
+        .filter((column) => byIndex.has(numbers.cell(column, band)))
+        .map((column) => ({ names: byIndex.get(numbers.names(column)), cell: byIndex.get(numbers.cell(column, band)) }) as NamedCell)
+      bands.push({ timeMs: this.directory.band(band).timeMs, cells })
+    }
+    return bands
+  }
+
+  /** Fetches the first window of the area. False when there is no room for it. */
+  async fetchAhead(area: Area): Promise<boolean> {
+    const missing = this.#missingOf(this.beginningOf(area, WINDOW_BYTES))
+    if (bytesOf(missing) > this.#extents.roomAhead(EXPECTED_PART)) return false
+    await this.#extents.request(this.source, missing, true)
+    return true
+  }
+
+  async marks(index: number): Promise<Marks> {
+    return await this.#pieces.get(this.source, this.directory.piece(index), decodeMarks)
+  }
+
+  #request(needed: Area, rest: Area): void {
+    if (this.#missingOf(this.beginningOf(rest, LEAD_BYTES)).length === 0) return
+    const missing = this.#missingOf(needed)
+    const window = this.beginningOf(rest, Math.min(WINDOW_BYTES, this.#extents.roomAhead()))
+    // A window that is cut short leaves gaps in every column, which the next one would fetch again.
+    const isWhole = window.to === rest.to && window.to >= needed.to
+    if (window.to <= needed.to) void this.#extents.request(this.source, missing, isWhole && needed.to > needed.from + 1)
+    else void this.#extents.request(this.source, this.#missingOf(window), isWhole)
+  }
+
+  #missingOf(area: Area): Piece[] {
+    return this.#piecesOf(area).filter(({ index }) => !this.#extents.has(this.source, index) && !this.#pieces.has(this.source, index))
+  }
+
+  /** The cells that are not empty, and the names of their columns. */
+  #piecesOf({ columns, from, to }: Area): Piece[] {
+    const { directory } = this
+    const pieces: Piece[] = []
+    for (const column of columns) {
+      const count = pieces.length
+      for (let index = directory.numbers.cell(column, from); index < directory.numbers.cell(column, to); index++)
+        if (directory.lengthOf(index) > 0) pieces.push(directory.piece(index))
+      if (pieces.length > count) pieces.push(directory.piece(directory.numbers.names(column)))
+    }
+    return pieces
+  }
+}

@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads packs for all logs of a node, through one cache. Everything that it does shares a few milliseconds of each turn of the loop (D-933).
+import { ignoreFailure, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/loop-share'
+import type { Clock, Timer } from '#base/port/clock'
+import type { Disk } from '#base/port/disk'
+import type { Logger } from '#base/port/logger'
+import type { Metrics } from '#base/port/metrics'
+import type { Position } from '#contract/client/engine-client'
+import type { PackStore } from '#contract/client/pack-store'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { Pack } from '../../log/archived/pack.ts'
+import type { FilterSet } from '../../log/filter-set.ts'
+import { CacheFiles } from './cache/cache-files.ts'
+import { ExtentCache, type PackSource } from './cache/extent-cache.ts'
+import { Lru } from './cache/lru.ts'
+import { PieceCache } from './cache/piece-cache.ts'
+import { StoreLane } from './cache/store-lane.ts'
+import { chooseColumns } from './column-choice.ts'
+import { CRC_BYTES, damagedPack, PackDirectory, type Piece, readTrailer } from './format/pack-directory.ts'
+import { lastUpTo } from './format/piece-codec.ts'
+import { hashOf } from './format/topic-bloom.ts'
+import { OpenPack } from './open-pack.ts'
+import { type PackMetrics, packMetrics } from './pack-metrics.ts'
+import type { PackReads, Page, PageRequest, PlacedPack } from './pack-reads.ts'
+import { type LoadedBand, PageBuilder } from './page-builder.ts'
+import { checksumOf, runSteps, type Steps } from './steps.ts'
+
+export interface PackReaderPorts {
+  readonly clock: Clock
+  /** One that rejects when it is full, rather than waits. Without it only memory is used. */
+  readonly disk: Disk | undefined
+  readonly metrics: Metrics
+  readonly logger: Logger
+}
+
+const MIB = 1024 * 1024
+const DIRECTORIES_BYTES = 16 * MIB
+const PIECES_BYTES = 48 * MIB
+/** Cells that one page is made from, unless one band has more. */
+const PAGE_CELLS_BYTES = 2 * MIB
+/** Packs whose keys are remembered. What is cached of a pack that was forgotten is never found again, and leaves in its turn. */
+const PACKS_MAX = 32_768
+/** Keys for each pack: more than it has pieces. */
+const PACK_KEYS = 2 ** 24
+/** The same announcement is ignored for so long: readers repeat it with every page. */
+const EXPECTED_MS = 10_000
+const EXPECTED_MAX = 8192
+/** Memory is given back when nothing has been read for at least so long. */
+const IDLE_MS = 60_000
+
+export class PackReader implements PackReads {
+  readonly #clock: Clock
+  readonly #share: LoopShare
+  readonly #metrics: PackMetrics
+  readonly #files: CacheFiles | undefined
+  readonly #extents: ExtentCache
+  /** Apart from the other pieces, so that a reader of everything does not push them out. */
+  readonly #directories: PieceCache
+  readonly #pieces: PieceCache
+  /** A reload may bring other stores. Each costs a few numbers. */
+  readonly #lanes = new Map<PackStore, StoreLane>()
+  readonly #keyBases = new Lru<string, number>(PACKS_MAX, () => 1)
+  /** Until when an announcement is ignored. */
+  readonly #expected = new Lru<string, number>(EXPECTED_MAX, () => 1)
+  #packCount = 0
+  #state: 'new' | 'started' | 'stopped' = 'new'
+  #idleTimer: Timer | undefined
+  #usedMs = 0
+
+  /** `cacheBytes`: the limit of the files, asked for at each write. */
+  constructor({ clock, disk, metrics, logger }: PackReaderPorts, cacheBytes: () => number) {
+    this.#clock = clock
+    this.#share = new LoopShare(clock)
+    this.#files = disk && new CacheFiles(clock, disk, logger, cacheBytes)
+    this.#extents = new ExtentCache(clock, this.#files)
+    this.#metrics = packMetrics(metrics, {
+      memory: () => this.#extents.memoryBytes + this.#directories.bytes + this.#pieces.bytes,
+      disk: () => this.#files?.bytes ?? 0,
+    })
+    this.#directories = new PieceCache(this.#share, this.#metrics, this.#extents, DIRECTORIES_BYTES)
+    this.#pieces = new PieceCache(this.#share, this.#metrics, this.#extents, PIECES_BYTES)
+  }
+
+  /** Removes the files that an earlier process has left. */
+  async start(): Promise<void> {
+    this.#state = 'started'
+    await this.#files?.start()
+  }
+
+  /** Removes the files. Reads that wait, and later ones, reject with `stopping`; requests under way are not waited for. */
+  async stop(): Promise<void> {
+    this.#state = 'stopped'
+    this.#idleTimer?.cancel()
+    for (const lane of this.#lanes.values()) lane.close(stopping())
+    this.#clearMemory()
+    await this.#files?.stop()
+  }
+
+  /** Removes the files, and writes none for a minute. */
+  async dropCache(): Promise<void> {
+    await this.#files?.drop()
+  }
+
+  async read(placed: PlacedPack, request: PageRequest): Promise<Page> {
+    const pack = await this.#open(placed)
+    const { directory } = pack
+    const columns = await runSteps(this.#share, chooseColumns(directory, request.filters))
+    if (columns.length === 0) return { batches: [], next: request.to }
+    const rest = pack.areaOf(columns, request)
+    const needed = pack.beginningOf(rest, PAGE_CELLS_BYTES)
+    const end = needed.to < rest.to ? directory.band(needed.to).position : request.to
+    return await pack.source.lane.admitRead(needed.bytes, async () => {
+      await this.#share.enter()
+      return await runSteps(this.#share, pageOf(directory, await pack.load(needed, rest), request, end))
+    })
+  }
+
+  expect(placed: PlacedPack, filters: FilterSet): void {
+    if (this.#state === 'stopped') return
+    const { lane, keyBase } = this.#sourceOf(placed)
+    if (lane.isBusy) return
+    const key = `${keyBase} ${fingerprintOf(filters)}`
+    const nowMs = this.#clock.monotonic()
+    if (nowMs < (this.#expected.get(key) ?? nowMs)) return
+    this.#expected.set(key, nowMs + EXPECTED_MS)
+    const fetch = async (): Promise<void> => {
+      const pack = await this.#open(placed)
+      const columns = await runSteps(this.#share, chooseColumns(pack.directory, filters))
+      if (lane.isBusy || !(await pack.fetchAhead(pack.areaOf(columns, placed.pack)))) this.#expected.delete(key)
+    }
+    lane.admitExpected(fetch).catch(ignoreFailure)
+  }
+
+  async fetch(placed: PlacedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
+    const pack = await this.#open(placed)
+    const { directory } = pack
+    const page = new PageBuilder(directory.base)
+    for (let first = 0; first < positions.length; ) {
+      const band = directory.bandAt(positions[first] as Position)
+      const end = lastUpTo(positions, (directory.bands[band + 1]?.position ?? Number.POSITIVE_INFINITY) - 1) + 1
+      const inBand = positions.slice(first, end)
+      const places = await pack.marks(directory.numbers.places(band))
+      const columns = new Set(inBand.flatMap((position) => places.values[lastUpTo(places.positions, position)] ?? []))
+      const area = pack.beginningOf({ columns: [...columns], from: band, to: band + 1 }, 0)
+      await pack.source.lane.admitRead(area.bytes, async () => {
+        for (const loaded of await pack.load(area, area)) await runSteps(this.#share, page.pick(loaded, inBand))
+      })
+      first = end
+    }
+    return page.finish()
+  }
+
+  async positionAt(placed: PlacedPack, timeMs: number): Promise<Position> {
+    const { from, to, oldestMs, newestMs } = placed.pack
+    if (timeMs <= oldestMs) return from
+    if (timeMs > newestMs) return to
+    const pack = await this.#open(placed)
+    const band = pack.directory.bands.findIndex((each) => each.newestMs >= timeMs)
+    const { positions, values } = await pack.marks(pack.directory.numbers.times(band))
+    return Math.max(from, positions[values.findIndex((markMs) => markMs >= timeMs)] as Position)
+  }
+
+  async confirm({ store, pack }: PlacedPack): Promise<void> {
+    const { offset, length, crc } = directoryOf(pack)
+    const bytes = await this.#laneOf(store).requestUrgently(pack.name, { offset, length: pack.directoryBytes })
+    const found = await runSteps(this.#share, checksumOf(bytes.subarray(0, length)))
+    if (found !== crc || readTrailer(pack.name, bytes).directoryCrc !== crc)
+      throw damagedPack(pack.name, 'the CRC of its directory does not match')
+  }
+
+  async #open(placed: PlacedPack): Promise<OpenPack> {
+    const source = this.#sourceOf(placed)
+    this.#noteUse()
+    const { directory } = await this.#directories.get(source, directoryOf(placed.pack), function* (bytes) {
+      yield
+      const directory = PackDirectory.decode(source.name, bytes)
+      return { directory, weightBytes: bytes.length + directory.tablesBytes }
+    })
+    return new OpenPack(this.#extents, this.#pieces, source, directory)
+  }
+
+  #sourceOf({ store, pack }: PlacedPack): PackSource {
+    const identity = `${pack.directoryCrc} ${pack.name}`
+    let keyBase = this.#keyBases.get(identity)
+    if (keyBase === undefined) {
+      keyBase = ++this.#packCount * PACK_KEYS
+      this.#keyBases.set(identity, keyBase)
+    }
+    return { name: pack.name, lane: this.#laneOf(store), keyBase }
+  }
+
+  #laneOf(store: PackStore): StoreLane {
+    if (this.#state === 'stopped') throw stopping()
+    const lane = this.#lanes.get(store) ?? new StoreLane(store, this.#metrics)
+    this.#lanes.set(store, lane)
+    return lane
+  }
+
+  #noteUse(): void {
+    this.#usedMs = this.#clock.monotonic()
+    if (this.#state === 'started') this.#idleTimer ??= this.#clock.after(IDLE_MS, this.#checkIdle)
+  }
+
+  readonly #checkIdle = (): void => {
+    const isIdle = this.#clock.monotonic() - this.#usedMs >= IDLE_MS
+    this.#idleTimer = isIdle ? undefined : this.#clock.after(IDLE_MS, this.#checkIdle)
+    if (isIdle) this.#clearMemory()
+  }
+
+  #clearMemory(): void {
+    this.#directories.clear()
+    this.#pieces.clear()
+    this.#extents.clearMemory()
+  }
+}
+
+const stopping = (): PlatformError => new PlatformError(ERROR_CODES.stopping, 'the node is stopping and reads no more from archives')
+
+/** The directory without its CRC, as the piece before the first. */
+const directoryOf = ({ bytes, directoryBytes, directoryCrc }: Pack): Piece => ({
+  index: -1,
+  offset: bytes - directoryBytes,
+  length: directoryBytes - CRC_BYTES,
+  crc: directoryCrc,
+})
+
+/** `end`: the position after the last of the bands, or the end of the request. */
+function* pageOf(directory: PackDirectory, bands: readonly LoadedBand[], request: PageRequest, end: Position): Steps<Page> {
+  const page = new PageBuilder(directory.base)
+  for (const band of bands) {
+    const next = yield* page.merge(band, request)
+    if (next !== undefined) return { batches: page.finish(), next }
+  }
+  return { batches: page.finish(), next: end }
+}
+
+/** Equal for equal filters. When it is equal for others, a reader waits for a request that could have been made earlier. */
+function fingerprintOf({ all, exact, wildcards }: FilterSet): number {
+  let sum = all ? 1 : 0
+  for (const filters of [exact, wildcards]) for (const filter of filters) sum = (sum + hashOf(filter)) | 0
+  return sum
+}

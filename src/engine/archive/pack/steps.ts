@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// Long work as a generator that yields between short steps, so that it takes only its share of each turn of the loop.
+
+import { crc32c } from '#base/crc32c'
+import type { LoopShare } from '#base/loop-share'
+
+/** Work that yields after each step of well under a millisecond. */
+export type Steps<T> = Generator<void, T, void>
+
+/** Records or topics, and bytes, that one step handles. */
+export const STEP_ITEMS = 256
+export const STEP_BYTES = 256 * 1024
+
+export async function runSteps<T>(share: LoopShare, steps: Steps<T>): Promise<T> {
+  for (;;) {
+    const turn = share.enter()
+    if (turn !== undefined) await turn
+    const step = steps.next()
+    if (step.done) return step.value
+  }
+}
+
+export function* checksumOf(bytes: Buffer): Steps<number> {
+  let crc = 0
+  for (let at = 0; at < bytes.length; at += STEP_BYTES) {
+    if (at > 0) yield
+    crc = crc32c(bytes, crc, at, Math.min(bytes.length, at + STEP_BYTES))
+  }
+  return crc
+}
+
+export function* copyInSteps(source: Buffer, target: Buffer, to: number): Steps<void> {
+  for (let at = 0; at < source.length; at += STEP_BYTES) {
+    if (at > 0) yield
+    source.copy(target, to + at, at, Math.min(source.length, at + STEP_BYTES))
+  }
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// An archive in memory that counts what is asked of it, and fails as real ones do.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
+
+type Call = 'put' | 'read' | 'list' | 'remove'
+
+const unreachable = (what: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, `the archive in memory ${what}`)
+
+export class MemoryStore implements PackStore {
+  readonly objects = new Map<string, Buffer>()
+  /** Every range that was asked for: each is a request to S3. */
+  reads: (ByteRange & { readonly name: string })[] = []
+  /** Calls that have not ended, and the most there ever were. */
+  underWay = 0
+  underWayMax = 0
+  /** Every call is refused. */
+  isDown = false
+  /** So many of the next puts and removals are done, and rejected all the same. */
+  answersToLose = 0
+  /** So many of the next puts are rejected, and arrive with `deliverLatePuts`. */
+  putsToDelay = 0
+  /** Each call waits for this first: a slow archive. */
+  delay: ((call: Call) => Promise<void>) | undefined
+  /** Objects in one answer of `list`. */
+  listedMax = 1000
+  #late: (() => void)[] = []
+
+  get bytesRead(): number {
+    return this.reads.reduce((sum, { length }) => sum + length, 0)
+  }
+
+  /** Calls hang from now on, until the returned function is called. */
+  hang(): () => void {
+    let release = (): void => {}
+    const released = new Promise<void>((resolve) => {
+      release = resolve
+    })
+    this.delay = () => released
+    return () => {
+      this.delay = undefined
+      release()
+    }
+  }
+
+  deliverLatePuts(): void {
+    for (const deliver of this.#late.splice(0)) deliver()
+  }
+
+  async put(name: string, parts: readonly Buffer[]): Promise<void> {
+    const bytes = Buffer.concat(parts)
+    await this.#arrive('put')
+    if (this.putsToDelay > 0) {
+      this.putsToDelay--
+      this.#late.push(() => this.objects.set(name, bytes))
+      throw unreachable('has not answered in time')
+    }
+    this.objects.set(name, bytes)
+    this.#answer()
+  }
+
+  async read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]> {
+    for (const { offset, length } of ranges) this.reads.push({ name, offset, length })
+    await this.#arrive('read')
+    const bytes = this.objects.get(name)
+    if (bytes === undefined) throw new PlatformError(ERROR_CODES.notFound, `the archive in memory has no object ${name}`)
+    return ranges.map(({ offset, length }) => {
+      if (offset + length > bytes.length) throw new PlatformError(ERROR_CODES.dataDamaged, `the object ${name} ends too early`)
+      return Buffer.from(bytes.subarray(offset, offset + length))
+    })
+  }
+
+  async list(prefix: string, after = ''): Promise<readonly StoredObject[]> {
+    await this.#arrive('list')
+    return [...this.objects]
+      .filter(([name]) => name.startsWith(prefix) && name > after)
+      .map(([name, bytes]) => ({ name, bytes: bytes.length }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+      .slice(0, this.listedMax)
+  }
+
+  async remove(names: readonly string[]): Promise<void> {
+    await this.#arrive('remove')
+    for (const name of names) this.objects.delete(name)
+    this.#answer()
+  }
+
+  async #arrive(call: Call): Promise<void> {
+    this.underWayMax = Math.max(this.underWayMax, ++this.underWay)
+    try {
+      await this.delay?.(call)
+    } finally {
+      this.underWay--
+    }
+    if (this.isDown) throw unreachable('is down')
+  }
+
+  #answer(): void {
+    if (this.answersToLose === 0) return
+    this.answersToLose--
+    throw unreachable('has lost its answer')
+  }
+}
