@@ -2,7 +2,15 @@
 // The logs of a node, each with its Raft group.
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import { type EngineClusterOptions, type EngineMeta, EngineService, type SegmentStore, STRIPE_REPLICAS, topicLimits } from '#engine'
+import {
+  type ArchiveOptions,
+  type EngineClusterOptions,
+  type EngineMeta,
+  EngineService,
+  type SegmentStore,
+  STRIPE_REPLICAS,
+  topicLimits,
+} from '#engine'
 import type { EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../group-ids.ts'
 import { IndependentGroups, segmentPressure, storeOf } from '../independent-groups.ts'
@@ -49,6 +57,7 @@ export function composeEngine(
   meta: EngineMeta,
   segments: LogStore,
   shared?: SharedLogs,
+  archives?: ArchiveOptions,
 ): EngineService {
   const { stripes, memoryBytes, tailBytes, scrubRate, segmentBytes, independentLogsMax, retention } = config.engine
   const limits = {
@@ -65,6 +74,7 @@ export function composeEngine(
   const placeLog = (log: number, isRead: boolean): Promise<void> => host.homes.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {
     ...room,
+    ...(keepsRecords && archives && { archives }),
     node: config.nodeId,
     keepsRecords,
     placeLog,

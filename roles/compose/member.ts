@@ -32,6 +32,7 @@ import { backupsOf } from '../backup-source.ts'
 import { GROUP } from '../group-ids.ts'
 import { composeHealth } from '../health.ts'
 import { scrubbedPlaces } from '../scrubbed-places.ts'
+import { type ArchiveParts, archiveOptions } from './archives.ts'
 import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingParts, viewOf } from './messaging.ts'
 import { administered, composeMeta, dropLog, keptLog, membersOf } from './meta.ts'
@@ -65,16 +66,21 @@ export interface ClusterParts {
   }
 }
 
+/** Where a node keeps records. */
+interface MemberStores extends ArchiveParts {
+  readonly segments: LogStore
+  readonly copies: EntryCopies | undefined
+}
+
 /** A node that shares its groups with others. Without the roles of engine and broker it has the metadata alone; without that of an engine it keeps no records. */
 export function composeMember(
   given: Ports,
   config: Config,
   view: NodeView,
   host: RaftHost,
-  segments: LogStore,
+  stores: MemberStores,
   alarms: Alarms,
   cluster: ClusterParts,
-  copies: EntryCopies | undefined,
 ): readonly Component[] {
   const { server, transport, client, book, bootEpoch, workers, worker, joins } = cluster
   const clock = new ClusterClock(given.clock)
@@ -102,13 +108,15 @@ export function composeMember(
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
   const options = { node: nodeId, boot: bootEpoch, server, client, others, members: conf, replicas, ...catalogue }
   const stripes: RaftGroup[] = []
-  const shared = { founders, groups: stripes, options, copies }
+  const shared = { founders, groups: stripes, options, copies: stores.copies }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
-  const engine = hasLogs(roles) ? composeEngine(ports, config, host, service, segments, shared) : undefined
+  const engine = hasLogs(roles)
+    ? composeEngine(ports, config, host, service, stores.segments, shared, archiveOptions(stores, config, service))
+    : undefined
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, engine, nodes, alarms, { side, replicas })
+      : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, { side, replicas })
   const logs = (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()]
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const placed = { meta: groups, logs, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }

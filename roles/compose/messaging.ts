@@ -24,6 +24,7 @@ import {
 import type { RaftHost } from '#raft'
 import type { AdminView, NodeView, OtherApis } from '../admin.ts'
 import { raftGroupReport } from '../group-ids.ts'
+import type { NodeArchives } from './archives.ts'
 
 export interface MessagingParts extends OtherApis {
   readonly components: readonly Component[]
@@ -37,6 +38,7 @@ export function composeMessaging(
   config: Config,
   meta: MetaService,
   engine: EngineService,
+  archives: NodeArchives,
   nodes: EveryNode,
   alarms: Alarms,
   cluster?: { readonly side: ClusterSide; readonly replicas: ReplicaCounts },
@@ -54,12 +56,13 @@ export function composeMessaging(
   }
   const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
     (topics) => engine.setTopicLimits(topicLimits(topics)),
+    (topics) => engine.archives?.setTopics(topics),
     // Before the broker, which places its topics anew.
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
     (topics) => kafka.setTopics(topics),
   ])
-  meta.topicSettings.demand((table) => broker.problemOf(table))
+  meta.topicSettings.demand((table) => broker.problemOf(table) ?? archives.problemOf(table))
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const connectors = new Connectors(ports, config, {
     store: engine,

@@ -7,10 +7,12 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { FileLogStore, MemoryLogStore, PatientDisk, PatientKv, PeerCopies, RaftHost, SpareFile } from '#raft'
 import { AllNodes } from '#server'
+import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../admin.ts'
 import { backupsOf } from '../backup-source.ts'
 import { GROUP } from '../group-ids.ts'
 import { composeHealth } from '../health.ts'
+import { archiveOptions, type NodeArchives } from './archives.ts'
 import { composeEngine } from './engine.ts'
 import { type ClusterParts, composeMember } from './member.ts'
 import { composeMessaging, viewOf } from './messaging.ts'
@@ -27,7 +29,13 @@ const WAL_FILE_BYTES_MAX = 64 * 1024 * 1024
 const SEGMENT_DIRECTORY = 'segments'
 
 /** `cluster` is there when the configuration names other nodes. */
-export function composeNode(given: Ports, config: Config, view: NodeView, cluster?: ClusterParts): readonly Component[] {
+export function composeNode(
+  given: Ports,
+  config: Config,
+  view: NodeView,
+  cluster?: ClusterParts,
+  archives: NodeArchives = new ConfiguredArchives(given, config),
+): readonly Component[] {
   const { heartbeatInterval, electionTimeout } = config.meta
   const spare = new SpareFile(given)
   const onFull = (): Promise<void> => spare.onFull()
@@ -56,14 +64,15 @@ export function composeNode(given: Ports, config: Config, view: NodeView, cluste
   )
   copies?.serve(host)
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
-  if (cluster !== undefined) return [spare, ...composeMember(ports, config, view, host, segments, alarms, cluster, copies)]
+  const stores = { segments, copies, archives, cacheDisk: given.disk, random: given.random }
+  if (cluster !== undefined) return [spare, archives, ...composeMember(ports, config, view, host, stores, alarms, cluster)]
   const meta = composeMeta(ports, config, host).service
-  const engine = composeEngine(ports, config, host, meta, segments)
+  const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
-  const messaging = composeMessaging(ports, config, meta, engine, nodes, alarms)
+  const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms)
   const shown = viewOf(view, host, messaging.connections)
   const health = composeHealth(ports, config, alarms, nodes, shown, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backupsOf(ports, config, host, engine), ...health.routes]
   const { server, access } = composeAdmin(ports, config, shown, nodes, meta.tables, routes, messaging)
-  return [spare, ...server, host, meta, ...access, ...messaging.components, ...health.components]
+  return [spare, archives, ...server, host, meta, ...access, ...messaging.components, ...health.components]
 }

@@ -2,6 +2,8 @@
 // The storage engine, as roles compose it. Others use it through contract/client/engine-client.
 
 export { topicsAnywhere } from './admin/topics-anywhere.ts'
+export type { ArchiveReport } from './archive/archive-report.ts'
+export type { ArchiveOptions } from './archive/archiving.ts'
 export type { EngineClusterOptions } from './cluster/engine-cluster.ts'
 export type { ProposalWaiter, Proposer } from './log/append.ts'
 export type { EntryReader } from './log/entry-batches.ts'

@@ -4,13 +4,16 @@
 import { COMMAND } from './command/command.ts'
 
 /** Raise it by one together with the first command or snapshot format of a release that the release before does not know. */
-export const PROGRAM_VERSION = 4
+export const PROGRAM_VERSION = 5
 
 /** Replicas of logs that do not have all records came with this version: before, a member would take them for whole. */
 export const PARTIAL_REPLICAS_SINCE = 3
 
 /** Logs that are partitions came with this version: before, a member would take them for logs of a topic, and stop at their first packed record. */
 export const PARTITIONS_SINCE = 4
+
+/** Archives came with this version: before, a member would stop at the first entry about them. */
+export const ARCHIVES_SINCE = 5
 
 /** Types of commands that came after version 1, with the version that they came with. */
 const COMMANDS_SINCE: ReadonlyMap<number, number> = new Map([

@@ -21,6 +21,7 @@ const programVersion = (version: number): string => `
   export const PROGRAM_VERSION = ${version}
   export const PARTIAL_REPLICAS_SINCE = 3
   export const PARTITIONS_SINCE = 4
+  export const ARCHIVES_SINCE = 5
   export const THIS_PROGRAM = { version: ${version}, commandsSince: new Map([[32, 2], [33, 2]]) }`
 
 const protocolUpTo = (max: number): string => `

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The access rules in force. They are replaced whole; what was decided under others names another version.
 import type { Config } from '#base/config/schema'
+import { filterLevels } from '#base/filter-relation'
 import type { Clock } from '#base/port/clock'
 import { inTurns } from '#base/turns'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { ClientRights, decidesSubscribe } from './client-rights.ts'
-import { filterLevels } from './filter-relation.ts'
 import { RuleIndex } from './rule-index.ts'
 
 /** Whether a client may subscribe to a filter, and what says so. */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // One rule of [[security.acl]]: whom it concerns, and what becomes of its topics for one client.
 import type { Config } from '#base/config/schema'
+import { type FilterLevels, filterLevels } from '#base/filter-relation'
 import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
 import { userNameOf } from '#base/saslprep'
-import { type FilterLevels, filterLevels } from './filter-relation.ts'
 
 /** Who a client is, as far as it was verified. */
 export interface Principal {

@@ -140,7 +140,7 @@ export class CatchUp {
         batches: progress.batches,
         next: progress.at,
         atEnd: progress.at === this.#log.tail.end,
-        ...this.#lossBefore(filters, from, first),
+        ...this.lossBefore(filters, from, first),
       }
       const removed = this.#log.stored?.removed.count(filters, first, progress.at) ?? 0
       return removed === 0 ? result : { ...result, removed }
@@ -203,7 +203,7 @@ export class CatchUp {
   }
 
   /** What was removed from the beginning is told of only as far as somebody was owed it. */
-  #lossBefore(filters: FilterSet, from: Position, first: Position): Pick<ReadResult, 'from' | 'lost'> {
+  lossBefore(filters: FilterSet, from: Position, first: Position): Pick<ReadResult, 'from' | 'lost'> {
     if (this.#log.stored === undefined || first <= from) return { from: first }
     const to = Math.min(first, Math.max(from, this.#log.missedBefore))
     const lost = this.#log.stored.removed.lossBefore(filters, from, to)

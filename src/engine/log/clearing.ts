@@ -110,9 +110,9 @@ export class Clearing {
     return start
   }
 
-  /** Nothing goes that the retained view may still lack, nor anything that is not in the store. */
+  /** Nothing goes that the retained view or an archive may still lack, nor anything that is not in the store. */
   get #bound(): Position {
-    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo)
+    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom)
   }
 
   #isMeant({ end, extent }: Chunk, claims: Claims, { through, givesUp }: ClearingGoal): boolean {
@@ -146,6 +146,7 @@ export class Clearing {
       else if (chunk.extent !== undefined) this.#movedBytes += chunk.bytes
     }
     if (operations.length > 0) {
+      if (this.#machine.archive.series.length > 0) operations.unshift(this.#machine.archive.thin(to))
       this.#machine.tail.evictStored((chunks.at(-1) as Chunk).end)
       this.#metrics.retentionBytes.add(bytes)
       this.#store.writer.add(operations, bytes)
@@ -154,12 +155,14 @@ export class Clearing {
     return { bytes, lost, to }
   }
 
+  /** What an archive has is read there. */
   #owedOf({ base, end, topicIds }: Chunk, claims: Claims): readonly number[] {
-    const { log } = this.#machine
-    if (claims.isInFlight(log, base, end)) return topicIds
+    const { log, archive } = this.#machine
+    const isInFlight = claims.isInFlight(log, base, end)
+    if (isInFlight && archive.series.length === 0) return topicIds
     return topicIds.filter((id) => {
       const topic = this.#store.dictionary.byId(id)
-      return topic !== undefined && claims.owedFrom(log, topic.name) < end
+      return topic !== undefined && (isInFlight || claims.owedFrom(log, topic.name) < end) && !archive.has(topic.name, base, end)
     })
   }
 

@@ -5,7 +5,8 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import type { ProposalWaiter } from './append.ts'
-import { encodeForget, encodeHold, encodeRelease, encodeRemove, encodeTrim, type Release } from './control-record.ts'
+import type { ArchiveChange } from './archived/series.ts'
+import { encodeArchiveChange, encodeForget, encodeHold, encodeRelease, encodeRemove, encodeTrim, type Release } from './control-record.ts'
 import type { HoldingChange } from './holding-table.ts'
 
 interface WaitingRelease extends Release {
@@ -61,6 +62,13 @@ export class ControlProposals {
       const committed = (_index: number, reply: unknown): void => resolve((reply as readonly boolean[])[0] === true)
       this.#submit(encodeHold(change), { committed, failed: reject, ...(term !== undefined && { term }) })
     })
+  }
+
+  /** Resolves once it is committed, with whether it has changed anything. */
+  changeArchive(change: ArchiveChange): Promise<boolean> {
+    return new Promise((resolve, reject) =>
+      this.propose(encodeArchiveChange(change), (reply) => resolve((reply as readonly boolean[])[0] === true), reject),
+    )
   }
 
   /** `committed` is given the reply of the state machine. */

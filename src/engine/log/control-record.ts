@@ -9,6 +9,7 @@
 //            | publisher u64 sequence u32 epoch u64     kind 6, release on the connection of that epoch
 //            | node u32 holding u8 since u64      kind 7, hold: what the replica of a node has of the records (holding-table.ts): 0 whole, 1 newest, 2 filling
 //            | position u64                     kind 8, trim: the records before it are given up on all replicas
+//            | JSON                             kind 9, archive: a change of what the log has in archives (archived/series.ts)
 //            | UTF-8                            kind 5, remove: the topic of this name goes, with the records that it has now
 //
 // A record batch begins with a magic of its own, so an entry tells by its first four bytes what it is, and a batch needs no envelope.
@@ -18,12 +19,14 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
 import { BATCH_MAGIC } from '#contract/record/record-batch'
 import type { EntryNumber } from './append-number.ts'
+import { parseJson } from './archived/archive-keys.ts'
+import type { ArchiveChange } from './archived/series.ts'
 import { HOLDINGS, type HoldingChange } from './holding-table.ts'
 
 const CONTROL_MAGIC = 0x524d5143 // 'RMQC'
 const CONTROL_VERSION = 1
 const HEADER_BYTES = 10
-const KIND = { release: 1, forget: 2, written: 3, mark: 4, remove: 5, releaseOfEpoch: 6, hold: 7, trim: 8 } as const
+const KIND = { release: 1, forget: 2, written: 3, mark: 4, remove: 5, releaseOfEpoch: 6, hold: 7, trim: 8, archive: 9 } as const
 const WRITTEN_BYTES = 36
 const HOLD_BYTES = 13
 
@@ -41,6 +44,7 @@ export type ControlRecord =
   | { readonly kind: 'mark'; readonly mark: Position }
   | { readonly kind: 'trim'; readonly position: Position }
   | { readonly kind: 'remove'; readonly topic: string }
+  | { readonly kind: 'archive'; readonly change: ArchiveChange }
   | { readonly kind: 'hold'; readonly change: HoldingChange }
 
 /** A numbered batch of which nothing was stored again, and where its records are. */
@@ -103,6 +107,9 @@ export function encodeHold({ node, holding, since }: HoldingChange): Buffer {
 
 export const encodeRemove = (topic: string): Buffer => Buffer.concat([header(KIND.remove, 1, 0), Buffer.from(topic)])
 
+export const encodeArchiveChange = (change: ArchiveChange): Buffer =>
+  Buffer.concat([header(KIND.archive, 1, 0), Buffer.from(JSON.stringify(change))])
+
 function header(kind: number, count: number, itemBytes: number): Buffer {
   const bytes = Buffer.allocUnsafe(HEADER_BYTES + count * itemBytes)
   bytes.writeUInt32BE(CONTROL_MAGIC, 0)
@@ -140,6 +147,7 @@ export function decodeControl(bytes: Buffer): ControlRecord {
     return { kind: 'forget', publishers }
   }
   if (kind === KIND.remove) return { kind: 'remove', topic: bytes.toString('utf8', HEADER_BYTES) }
+  if (kind === KIND.archive) return { kind: 'archive', change: parseJson(bytes.subarray(HEADER_BYTES)) }
   if (kind === KIND.mark || kind === KIND.trim) {
     expectLength(bytes, 8)
     const position = readUint64(bytes, HEADER_BYTES)

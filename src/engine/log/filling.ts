@@ -57,6 +57,8 @@ export class Filling {
       return 0
     }
     if (this.#at >= own.from) {
+      // The other replica may have left to archives any of what it was asked for.
+      this.#store.writer.add([this.#machine.archive.thin(own.from)], 0)
       // No entry of the Raft log brings these records back.
       await this.#store.writer.persist()
       return 'whole'

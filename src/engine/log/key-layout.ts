@@ -2,7 +2,8 @@
 // Where the state of a stored log lives in the key-value store, and the bytes of its values.
 //
 //   key      := 'e' log u32 kind
-//   kind     := 'b'                                where the log begins on all replicas, once it was trimmed (trim.ts)
+//   kind     := 'a' …                              what the log has in archives (archived/archive-keys.ts)
+//             | 'b'                                where the log begins on all replicas, once it was trimmed (trim.ts)
 //             | 'c'                                how far this replica has compacted the log (compaction/compaction-state.ts)
 //             | 'd' name                           a topic that an operator has removed: its records before a position still have to go; only in clusters
 //             | 'i' base position u64              a span of packed records, with the newest time in it (search/packed-times.ts)

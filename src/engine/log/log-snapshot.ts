@@ -9,6 +9,7 @@ import { prefixEnd } from '#base/bytes'
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { encodePairs, installPairs, type StateSnapshot } from '#raft'
+import { ArchiveKeys } from './archived/archive-keys.ts'
 import { decodeState, encodeState, keysOfLog, LOG_PREFIX_BYTES, positionOfKey, type StoredState } from './key-layout.ts'
 import type { StoredLog } from './stored-log.ts'
 
@@ -41,6 +42,7 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotC
   const main = kv.iterate({ gte: keys.state, lt })
   // The index of keys comes before the state, and may be newer: what it has beyond the end is written again with its records.
   const tables = [
+    new ArchiveKeys(log.log)[content === 'tables' ? 'table' : 'all'],
     { gte: keys.trim, lt: prefixEnd(keys.trim) },
     keys.writers,
     keys.holdings,

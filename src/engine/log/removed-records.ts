@@ -49,7 +49,7 @@ export class RemovedRecords {
    * Removed records of matching topics in [from, to). Of a stretch that lies in it only in part, as many as can be: rather too many than a loss that
    * nobody is told of (Q20).
    */
-  count(filters: FilterSet, from: Position, to: Position): number {
+  count(filters: Pick<FilterSet, 'matches'>, from: Position, to: Position): number {
     return this.#count(filters, from, to).records
   }
 
@@ -60,7 +60,7 @@ export class RemovedRecords {
     return { records: Math.min(records + unknown, to - from), isExact: isExact && unknown === 0 }
   }
 
-  #count(filters: FilterSet, from: Position, to: Position): Loss {
+  #count(filters: Pick<FilterSet, 'matches'>, from: Position, to: Position): Loss {
     let count = 0
     let isExact = true
     if (from >= this.#end) return { records: 0, isExact }

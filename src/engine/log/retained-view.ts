@@ -233,3 +233,13 @@ export class RetainedView {
     return writes
   }
 }
+
+const FLEETING_FIRST = 0x8000_0000
+const FLEETING_STEP = 1_000_003
+
+/**
+ * The log that retained values of a log in memory are said to be in. Its positions begin anew with every process, and the higher position wins only among values of one log:
+ * under its own number, what is retained now would be older than what was retained in an earlier life.
+ */
+export const fleetingLog = (log: LogId, nowMs: number): LogId =>
+  FLEETING_FIRST + ((Math.floor(nowMs) + log * FLEETING_STEP) % FLEETING_FIRST)

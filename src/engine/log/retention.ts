@@ -126,10 +126,10 @@ export class Retention {
     return this.#machine.holdings.own?.holding === 'newest'
   }
 
-  /** Nothing is removed that the retained view may still lack, nor anything that is not in the store. */
+  /** Nothing is removed that the retained view or an archive may still lack, nor anything that is not in the store. */
   #bound(givesUpAll: boolean): Position {
     if (givesUpAll) return this.#machine.tail.storedEnd
-    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo)
+    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom)
   }
 
   /** Lets the Raft log of a log of type segment begin where its records do, when the start is durable (L28). */

@@ -4,10 +4,14 @@
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
+import { FilterSet } from './filter-set.ts'
 import { type Chunk, encodeChunk } from './key-layout.ts'
 import type { StripeMachine, StripeStore } from './stripe-machine.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 import { sharesOf } from './topic-share.ts'
+
+/** Whether the run of a topic in a chunk goes. */
+export type RunChoice = (chunk: Chunk, topicId: number) => boolean
 
 export class RunRemoval {
   readonly #machine: StripeMachine
@@ -29,20 +33,43 @@ export class RunRemoval {
    * Removes these topics from the chunks, which are as the store has them now. From then on no read delivers their records; resolves when that is durable, with how many
    * they were. One call at a time for each log.
    */
-  async remove(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<number> {
+  remove(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<number> {
+    return this.#remove(chunks, (_chunk, id) => topicIds.has(id), false)
+  }
+
+  /** The same for runs that archives have: nobody loses them. Resolves with how many runs they were. */
+  removeCopies(chunks: readonly Chunk[], goes: RunChoice): Promise<number> {
+    return this.#remove(chunks, goes, true)
+  }
+
+  /** After copies were removed: the log begins with the first chunk that is left. */
+  async raiseStart(): Promise<void> {
+    const { start, archive } = this.#machine
+    const bound = Math.min(this.bound, archive.thinnedTo, archive.awaitedFrom)
+    const next = start >= bound ? start : ((await this.#store.log.chunks(start, bound, 1))[0]?.base ?? bound)
+    if (next <= start || this.#machine.isPartial) return
+    const isMissed = this.#store.removed.count(new FilterSet('all'), start, next) > 0
+    this.#machine.raiseStart(next, isMissed ? next : 0)
+    await this.#store.writer.persist()
+  }
+
+  async #remove(chunks: readonly Chunk[], goes: RunChoice, areCopies: boolean): Promise<number> {
     const { log, writer } = this.#store
     const operations: KvOperation[] = []
     let freedBytes = 0
     let count = 0
     let end: Position = 0
     for (const chunk of chunks) {
-      const doomed = chunk.topicIds.filter((id) => topicIds.has(id))
+      const doomed: number[] = []
+      const left: number[] = []
+      for (const id of chunk.topicIds) (goes(chunk, id) ? doomed : left).push(id)
       if (doomed.length === 0) continue
-      const left = chunk.topicIds.filter((id) => !topicIds.has(id))
-      const shares = await sharesOf(log, chunk, doomed)
+      const shares = areCopies && left.length === 0 ? [] : await sharesOf(log, chunk, doomed)
       let topicBytes = 0
+      if (areCopies) count += doomed.length
       shares.forEach(({ records, bytes }, at) => {
         topicBytes += bytes
+        if (areCopies) return
         count += records
         this.#note(chunk, must(doomed[at], 'each topic has a share'), records)
       })
@@ -54,6 +81,7 @@ export class RunRemoval {
       end = chunk.end
     }
     if (operations.length === 0) return 0
+    if (areCopies) operations.unshift(this.#machine.archive.thin(end))
     this.#machine.tail.evictStored(end)
     this.#metrics.retentionBytes.add(freedBytes)
     writer.add(operations, freedBytes)

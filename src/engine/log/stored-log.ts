@@ -6,6 +6,7 @@ import { crc32c } from '#base/crc32c'
 import type { Kv, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
+import { ArchiveKeys } from './archived/archive-keys.ts'
 import type { PartialReplica } from './holding-table.ts'
 import {
   type Chunk,
@@ -64,6 +65,8 @@ export interface StoredLogState {
   readonly doomed: ReadonlyMap<string, Position>
   /** Records before it are given up on all replicas. */
   readonly trim: Position
+  /** The pairs of its table of archives. */
+  readonly archive: readonly KvPair[]
   /** About when its last record was appended, and not later; 0 for an empty log. */
   readonly lastAppendTimeMs: number
 }
@@ -125,8 +128,10 @@ export class StoredLog {
     for await (const { key, value } of this.#pairs(this.keys.allDoomed)) doomed.set(topicNameOf(key), readUint64(value, 0))
     const trimmed = await this.#kv.get(this.keys.trim)
     const trim = trimmed === undefined ? 0 : readUint64(trimmed, 0)
+    const archive: KvPair[] = []
+    for await (const pair of this.#pairs(new ArchiveKeys(this.log).table)) archive.push(pair)
     const lastAppendTimeMs = (await this.chunkUpTo(state.end))?.appendTimeMs ?? 0
-    return { state, topics: [...topics.values()], sequences, epochs, writers, producers, holdings, doomed, trim, lastAppendTimeMs }
+    return { state, topics: [...topics.values()], sequences, epochs, writers, producers, holdings, doomed, trim, archive, lastAppendTimeMs }
   }
 
   /** Positions in [from, to) of records of a topic whose key may be this one, ascending, at most `limit`. Some may be gone, or have another key of the same hash. */

@@ -14,6 +14,7 @@ import type { MetaClient } from '#contract/client/meta-client'
 import { BATCH_HEADER_BYTES, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Entry, InstalledSnapshot, StateMachine, StateSnapshot } from '#raft'
 import { batchBytesOf, entryNumberOf } from './append-number.ts'
+import { ArchiveTable } from './archived/archive-table.ts'
 import { CatchUp, type ReadableLog } from './catch-up.ts'
 import type { ChunkWriter } from './chunk-builder.ts'
 import { decodeControl, isBatch } from './control-record.ts'
@@ -29,7 +30,7 @@ import { installLogSnapshot, LOG_SNAPSHOT_FORMAT, type SnapshotContent, takeLogS
 import { ProducerTable } from './producer-table.ts'
 import { RemovedRecords } from './removed-records.ts'
 import { Replacement } from './replacement.ts'
-import { RetainedView } from './retained-view.ts'
+import { fleetingLog, RetainedView } from './retained-view.ts'
 import { SequenceTable } from './sequence-table.ts'
 import { StateWriter, type WriterSource } from './state-writer.ts'
 import { StoredLog } from './stored-log.ts'
@@ -100,6 +101,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly producers = new ProducerTable()
   readonly holdings: HoldingTable
   readonly trim = new Trim()
+  readonly archive: ArchiveTable
   /** Topics that an operator has removed on all replicas: their records before the position go with the next round of retention. */
   readonly doomed = new Map<string, Position>()
   readonly tail: Tail
@@ -135,6 +137,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.log = log
     this.storage = storage
     this.holdings = new HoldingTable(share.node)
+    this.archive = new ArchiveTable(log)
     this.#kv = kv
     this.#proposals = proposals
     this.#listener = share.listener
@@ -179,9 +182,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.#start
   }
 
-  /** First position that can be read, here or on another node. */
+  /** First position that can be read from the disks, here or on another node. */
   get first(): Position {
     return this.#tables === undefined ? this.tail.first : Math.max(this.#start, Math.min(this.trim.position, this.#end))
+  }
+
+  /** First position that can be read, archives included. */
+  get oldest(): Position {
+    return Math.min(this.first, Math.max(this.archive.start, this.trim.position))
   }
 
   /** What is before `heldFrom` is read from other nodes. */
@@ -217,6 +225,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.producers.restore(loaded.producers)
     this.holdings.restore(holdings)
     this.trim.position = loaded.trim
+    this.archive.restore(loaded.archive)
     this.doomed.clear()
     for (const [topic, end] of doomed) this.doomed.set(topic, end)
     this.#lastAppendTimeMs = lastAppendTimeMs
@@ -421,6 +430,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     else if (control.kind === 'mark') this.retained.told(control.mark)
     else if (control.kind === 'trim') this.trim.raise(control.position, this.stored?.log.keys, operations)
     else if (control.kind === 'hold') reply = [this.#hold(index, control.change, operations)]
+    else if (control.kind === 'archive') reply = [this.archive.apply(index, control.change, operations)]
     else if (control.kind === 'written') this.writers.note(control.written, control.written.base, control.written.end)
     else for (const publisher of control.publishers) this.#forget(publisher, operations)
     const writer = control.kind === 'written' ? control.written.node : undefined
@@ -481,12 +491,3 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 }
 
 const NOTHING: readonly KvOperation[] = []
-
-const FLEETING_FIRST = 0x8000_0000
-const FLEETING_STEP = 1_000_003
-
-/**
- * The log that retained values of a log in memory are said to be in. Its positions begin anew with every process, and the higher position wins only among values of one log:
- * under its own number, what is retained now would be older than what was retained in an earlier life.
- */
-const fleetingLog = (log: LogId, nowMs: number): LogId => FLEETING_FIRST + ((Math.floor(nowMs) + log * FLEETING_STEP) % FLEETING_FIRST)

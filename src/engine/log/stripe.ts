@@ -8,6 +8,7 @@ import type { AppendOutcome, LogId, Position, StorageType } from '#contract/clie
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 import { Append, type AppendDone, type AppendOwner, later, type ProposalWaiter, type Proposer } from './append.ts'
 import { type AppendNumber, NOT_LEADER, numberedEntry } from './append-number.ts'
+import type { ArchiveChange } from './archived/series.ts'
 import { ControlProposals } from './control-proposals.ts'
 import { encodeMark, encodeWritten } from './control-record.ts'
 import type { EntryReader } from './entry-batches.ts'
@@ -255,6 +256,12 @@ export class Stripe implements Proposals, AppendOwner {
   async trim(position: Position): Promise<void> {
     this.#requireOpen()
     await this.#control.trim(position)
+  }
+
+  /** Any replica may be asked. Resolves when this one has applied it, with whether it has changed anything. */
+  async changeArchive(change: ArchiveChange): Promise<boolean> {
+    this.#requireOpen()
+    return await this.#control.changeArchive(change)
   }
 
   /** Says what the replica of a node is to keep from now on. Only where the log is led; resolves when this replica has applied it. */

@@ -2,6 +2,7 @@
 // Puts together what has to do with logs that come and go while the engine runs: those who look after logs, and the shared groups, are told of each.
 import { must } from '#base/assert'
 import type { EngineClient, StorageType } from '#contract/client/engine-client'
+import type { Archiving } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import type { ShareTable } from '../interest/share-table.ts'
@@ -26,6 +27,7 @@ export interface LogCarers {
   readonly retention: RetentionPlan
   readonly partitions: PartitionCare
   readonly growth: LogGrowth
+  readonly archiving: Archiving | undefined
   readonly shares: ShareTable
   readonly shareLog: (machine: StripeMachine) => ShareLog
   /** Undefined when nobody looks after the disk. */
@@ -81,6 +83,7 @@ function createLogCare(table: LogTable, carers: LogCarers): LogCare {
       retention.remove(machine.log)
       partitions.remove(machine.log)
       room?.remove(machine.log)
+      carers.archiving?.onLogRemoved(machine)
       if (machine.storage !== 'memory') growth.tell(machine.log)
       await upkeep.remove(machine)
     },

@@ -12,7 +12,7 @@ import type { LogTable } from './log-table.ts'
 import { RoomKeeper, type RoomOptions, type RoomServices } from './room-keeper.ts'
 import type { Upkeep } from './upkeep.ts'
 
-export interface RoomKeeperParts extends Pick<RoomServices, 'shut' | 'open'> {
+export interface RoomKeeperParts extends Pick<RoomServices, 'shut' | 'open' | 'relieve'> {
   readonly table: LogTable
   readonly upkeep: Upkeep
   /** The files that the stripes of type segment share. */
@@ -22,7 +22,7 @@ export interface RoomKeeperParts extends Pick<RoomServices, 'shut' | 'open'> {
 }
 
 export function createRoomKeeper({ kv, clock, logger }: EnginePorts, options: RoomOptions, parts: RoomKeeperParts): RoomKeeper {
-  const { table, upkeep, segments, claims, metricsOf, shut, open } = parts
+  const { table, upkeep, segments, claims, metricsOf, relieve, shut, open } = parts
   const keeper = new RoomKeeper(options, {
     clock,
     logger,
@@ -31,6 +31,7 @@ export function createRoomKeeper({ kv, clock, logger }: EnginePorts, options: Ro
     claims,
     tableBytes: () => kv.tableBytes?.() ?? 0,
     compact: async (log) => kv.compact?.(keysOfLog(log)),
+    relieve,
     shut,
     open,
   })

@@ -5,6 +5,7 @@ import type { Ports } from '#base/port/ports'
 import type { LogDescription } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { StateMachine } from '#raft'
+import type { ArchiveOptions } from '../archive/archiving.ts'
 import type { ScrubbedPlaces } from '../log/scrubber.ts'
 import type { TopicLimits } from '../log/topic-retention.ts'
 import type { PlaceLog } from './replica-care.ts'
@@ -27,6 +28,8 @@ export interface EngineOptions {
   readonly independentLogsMax: number
   /** The disk that may run short of room; without it nobody looks. */
   readonly room?: RoomOptions
+  /** Absent on a node without data. */
+  readonly archives?: ArchiveOptions
   /** Absent for an engine on its own. */
   readonly placeLog?: PlaceLog
   /** What is verified besides; nothing by default. */

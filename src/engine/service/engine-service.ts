@@ -27,6 +27,7 @@ import type {
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { Archiving } from '../archive/archiving.ts'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { ReplicaGroup } from '../cluster/replicas.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
@@ -41,11 +42,12 @@ import type { CommitListener, StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { TopicLimits } from '../log/topic-retention.ts'
 import { AppendGate } from './append-gate.ts'
+import { createArchiving } from './create-archiving.ts'
 import { createOwnLogs } from './create-own-logs.ts'
 import { createRoomKeeper } from './create-room-keeper.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
-import { LogReader, requireLed } from './log-reader.ts'
+import { LogReader, requireLed, retainedHere } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 import { Compactor } from './partition/compactor.ts'
@@ -70,6 +72,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #table: LogTable
   readonly topics: TopicList
   readonly partitions: Partitions
+  /** Undefined on a node without data. */
+  readonly archives: Archiving | undefined
   readonly #partitionCare: PartitionCare
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
@@ -125,10 +129,13 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const rounds = this.#retention.rounds(machines, segments)
     this.#upkeep = new Upkeep(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_PLACES)
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionCare, this.#upkeep, this.#feed.unpacker)
+    const onDamage = (log: LogId, from: Position): void => this.#upkeep.scrubber.examine(log, from)
+    const lent = { table: this.#table, meta, partitions: this.#partitionCare, unpacker: this.#feed.unpacker, metricsOf, onDamage }
+    this.archives = options.archives && createArchiving(ports, options.archives, lent)
     this.#room = options.room && this.#keepRoom(options.room, logger, segments)
-    const searches = new SearchesHere(ports.clock, this.#table, this.#partitionCare)
+    const searches = new SearchesHere(ports.clock, this.#table, this.#partitionCare, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches)
-    this.#reader = new LogReader(this.#table, this.#upkeep, () => this.#cluster, true)
+    this.#reader = new LogReader(this.#table, this.#upkeep, this.archives, () => this.#cluster, true)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaCare({ ...ports, logger }, this.#table, this.#cluster.reads, options.placeLog)
     this.#independent = this.#createOwnLogs(meta, groups, segments, create)
@@ -169,6 +176,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#cluster?.start()
     await this.#independent.start()
     await this.#cluster?.caughtUp(this.#table.descriptions.map(({ id }) => id))
+    await this.archives?.start()
     this.#replicas?.start()
     this.#scheduleRetention()
     this.#upkeep.scrubber.start(this.#options.scrubRate ?? 0)
@@ -182,6 +190,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     for (const stripe of this.#table.all) stripe.stop()
     this.#openGate()
     await this.#room?.stop()
+    await this.archives?.stop()
     await this.#independent.stop()
     await this.#upkeep.stop()
     await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
@@ -214,6 +223,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return [
       ...this.#upkeep.warnings(),
       ...(this.#room?.warnings() ?? []),
+      ...(this.archives?.warnings() ?? []),
       ...this.#independent.waiting.map((log) => `log ${log} could not be created yet`),
       ...(this.#cluster?.warnings() ?? []),
     ]
@@ -234,6 +244,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     let isRemoved = await this.#independent.remove(storage, topic)
     for (const stripe of this.#table.stripesOf(storage, topic)) {
       const { log, stored } = stripe.machine
+      isRemoved = (await this.archives?.removeTopic(stripe, topic)) || isRemoved
       if (stored?.dictionary.byName(topic) === undefined) continue
       // The other replicas remove it with their next round of retention.
       if (this.#cluster?.has(log) === true) await stripe.removeTopic(topic)
@@ -246,8 +257,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
    * Removes what is damaged of the records at positions [from, to), so that those who wait for them go on: they are told as by retention. Resolves with the number of
    * records that were lost, as far as it is known.
    */
-  removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
-    return this.#upkeep.removeDamaged(log, from, to)
+  async removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
+    return (await this.#upkeep.removeDamaged(log, from, to)) + ((await this.archives?.removeDamaged(log, from, to)) ?? 0)
   }
 
   /** What the replica of a node has of a log; whoever leads the log knows it for certain. */
@@ -360,19 +371,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   retainedUpTo(log: LogId, position: Position): Promise<void> {
     const own = this.#table.get(log)?.machine.log ?? log
-    return this.#cluster?.has(own) === true ? this.#cluster.retainedUpTo(own, position) : this.#retainedHere(own, position)
-  }
-
-  async #retainedHere(log: LogId, position: Position): Promise<void> {
-    const stripe = this.#table.get(log)
-    if (stripe === undefined || stripe.isHeld) return
-    requireLed([stripe])
-    await new Promise<void>((resolve, reject) =>
-      stripe.machine.retained.whenSettled(position, (outcome) => {
-        if (outcome !== 'abandoned') resolve()
-        else reject(new PlatformError(ERROR_CODES.stopping, `log ${log} is given up before its retained values were written`))
-      }),
-    )
+    return this.#cluster?.has(own) === true ? this.#cluster.retainedUpTo(own, position) : retainedHere(this.#table.get(own), position)
   }
 
   #shareLog(machine: StripeMachine): ShareLog {
@@ -415,8 +414,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return new EngineCluster(this.#ports, options, {
       searches,
       replicaOf: (log) => this.#table.get(log),
-      retainedUpTo: (log, position) => this.#retainedHere(log, position),
-      reads: this.#options.keepsRecords === false ? undefined : new LogReader(this.#table, this.#upkeep, () => this.#cluster, false),
+      retainedUpTo: (log, position) => retainedHere(this.#table.get(log), position),
+      reads:
+        this.#options.keepsRecords === false
+          ? undefined
+          : new LogReader(this.#table, this.#upkeep, this.archives, () => this.#cluster, false),
       takePassed: (log, batch) => {
         batch.markPassed()
         this.#table.get(log)?.append(batch, () => undefined)
@@ -436,6 +438,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         retention: this.#retention,
         partitions: this.#partitionCare,
         growth: this.#growth,
+        archiving: this.archives,
         shares: this.#feed.shares,
         shareLog: (machine) => this.#shareLog(machine),
         room: this.#room,
@@ -455,6 +458,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         this.#feed.shares.tellClaims(sink)
         return this.#readers(sink)
       },
+      relieve: async (missingBytes) => (await this.archives?.relieve(missingBytes)) ?? false,
       shut: () => this.#gate.shut(),
       open: () => this.#openGate(),
     })
@@ -483,7 +487,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   #scheduleRetention(): void {
     if (this.#stopping) return
     this.#retentionTimer = this.#ports.clock.after(this.#retentionIntervalMs, () => {
-      this.#upkeep.retain(this.#ports.clock.realtime()).then(
+      this.#upkeep.retain(this.#ports.clock.realtime(), this.archives).then(
         () => this.#scheduleRetention(),
         (error: Error) => this.#ports.crash(error),
       )

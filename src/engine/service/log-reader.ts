@@ -4,6 +4,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { Archiving } from '../archive/archiving.ts'
 import type { LogReads } from '../cluster/distant-reads.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import { FilterSet } from '../log/filter-set.ts'
@@ -17,10 +18,18 @@ export class LogReader implements LogReads {
   readonly #table: LogTable
   readonly #upkeep: Upkeep
   readonly #clusterNow: () => EngineCluster | undefined
+  readonly #archiving: Archiving | undefined
   readonly #asksOthers: boolean
 
   /** `asksOthers`: without it, what is not here is refused with notReady. */
-  constructor(table: LogTable, upkeep: Upkeep, cluster: () => EngineCluster | undefined, asksOthers: boolean) {
+  constructor(
+    table: LogTable,
+    upkeep: Upkeep,
+    archiving: Archiving | undefined,
+    cluster: () => EngineCluster | undefined,
+    asksOthers: boolean,
+  ) {
+    this.#archiving = archiving
     this.#table = table
     this.#upkeep = upkeep
     this.#clusterNow = cluster
@@ -41,7 +50,7 @@ export class LogReader implements LogReads {
     const request = asked.from < machine.trim.position ? { ...asked, from: machine.trim.position } : asked
     const { log, catchUp } = machine
     const distant = this.#distant(machine, request.from)
-    const reading = distant === undefined ? catchUp.read(request) : distant.read({ ...request, log })
+    const reading = distant?.read({ ...request, log }) ?? this.#archived(machine)?.reads.read(machine, request) ?? catchUp.read(request)
     this.#upkeep.watch({ ...request, log }, reading)
     return reading
   }
@@ -58,7 +67,10 @@ export class LogReader implements LogReads {
     const { machine } = stripe
     const distant = this.#distant(machine, request.from)
     const isIndexed = this.#table.describe(machine.log)?.partition === undefined
-    const reading = distant === undefined ? machine.keyReads.read(request, isIndexed) : distant.readKey({ ...request, log: machine.log })
+    const reading =
+      distant?.readKey({ ...request, log: machine.log }) ??
+      this.#archived(machine)?.reads.readKey(machine, request, isIndexed) ??
+      machine.keyReads.read(request, isIndexed)
     this.#upkeep.watch({ log: request.log, from: request.from }, reading)
     return reading
   }
@@ -70,7 +82,8 @@ export class LogReader implements LogReads {
       if (machine === undefined) return []
       await this.#cluster?.reach(machine.log, () => machine.end, positions.at(-1) ?? 0)
       const distant = this.#distant(machine, positions[0] ?? 0)
-      return distant === undefined ? await machine.catchUp.fetch(positions) : await distant.fetch(machine.log, positions)
+      if (distant !== undefined) return await distant.fetch(machine.log, positions)
+      return await (this.#archived(machine)?.reads.fetch(machine, positions) ?? machine.catchUp.fetch(positions))
     } catch (error) {
       if (machine?.isAbandoned === true) return []
       if (isPlatformError(error, ERROR_CODES.dataDamaged)) this.#upkeep.scrubber.examine(log, positions[0] ?? 0)
@@ -86,14 +99,23 @@ export class LogReader implements LogReads {
     try {
       const oldest = machine.tail.entry(0)
       const isNew = oldest !== undefined && oldest.batch.appendTimeMs < timeMs
-      const distant = isNew ? undefined : this.#distant(machine, machine.first)
-      const position = distant === undefined ? await positionAt(machine, timeMs) : await distant.positionAt(machine.log, timeMs)
+      const distant = isNew ? undefined : this.#distant(machine, machine.oldest)
+      const position = distant === undefined ? await this.#positionHere(machine, timeMs) : await distant.positionAt(machine.log, timeMs)
       // Another replica that asks takes the answer for its own start, which lies between chunks.
-      return this.#asksOthers ? Math.max(position, machine.first) : position
+      return this.#asksOthers ? Math.max(position, machine.oldest) : position
     } catch (error) {
       if (machine.isAbandoned) return 0
       throw error
     }
+  }
+
+  async #positionHere(machine: StripeMachine, timeMs: number): Promise<Position> {
+    const local = await positionAt(machine, timeMs)
+    return (await this.#archived(machine)?.searches.positionAt(machine, timeMs, local)) ?? local
+  }
+
+  #archived(machine: StripeMachine): Archiving | undefined {
+    return this.#archiving?.concerns(machine) === true ? this.#archiving : undefined
   }
 
   /** Undefined for a log that is gone. Another node that asks knows that there is one: a node that has just started may not have heard of it yet. */
@@ -119,4 +141,17 @@ export class LogReader implements LogReads {
 export function requireLed(stripes: readonly Stripe[]): void {
   const waiting = stripes.find((stripe) => !stripe.leading)
   if (waiting !== undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${waiting.machine.log} has no leader yet; try again`)
+}
+
+/** As `EngineClient.retainedUpTo`, of a log that is led here, or is gone. */
+export async function retainedHere(stripe: Stripe | undefined, position: Position): Promise<void> {
+  if (stripe === undefined || stripe.isHeld) return
+  requireLed([stripe])
+  const { log, retained } = stripe.machine
+  await new Promise<void>((resolve, reject) =>
+    retained.whenSettled(position, (outcome) => {
+      if (outcome !== 'abandoned') resolve()
+      else reject(new PlatformError(ERROR_CODES.stopping, `log ${log} is given up before its retained values were written`))
+    }),
+  )
 }

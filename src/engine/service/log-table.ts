@@ -110,7 +110,7 @@ export class LogTable {
   /** What there is of a log: nothing before its end, when it is gone. */
   extent(log: LogId): { readonly first: Position; readonly end: Position } {
     const machine = this.get(log)?.machine
-    if (machine !== undefined) return { first: machine.first, end: machine.end }
+    if (machine !== undefined) return { first: machine.oldest, end: machine.end }
     const end = this.#gone.get(this.#aliases.get(log) ?? log) ?? 0
     return { first: end, end }
   }

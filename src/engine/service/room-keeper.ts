@@ -55,6 +55,8 @@ export interface RoomPartition {
   readonly clearing: RoomClearing
   /** False while nothing of it may go for want of room. */
   readonly mayLose: boolean
+  /** An archive has what it would give up. */
+  readonly isArchived: boolean
 }
 
 /** Where messages take room that can be given back together. */
@@ -76,6 +78,8 @@ export interface RoomServices {
   readonly tableBytes: () => number
   /** The key-value store gives back what was removed of a log. */
   readonly compact: (log: LogId) => Promise<void>
+  /** Hurries what waits for archives. Resolves with whether that takes so many bytes. */
+  readonly relieve: (missingBytes: number) => Promise<boolean>
   readonly shut: () => void
   readonly open: () => void
 }
@@ -192,14 +196,16 @@ export class RoomKeeper {
   async #makeRoom(): Promise<void> {
     await this.#options.reclaimLog()
     const { claims, isNew } = await this.#claims.get()
-    const places = await byAge([...this.#places])
+    const places = await byAge([...this.#places, ...[...this.#partitions.values()].filter(({ partition }) => partition.isArchived)])
     // What has been read since would count as unread: little is lost when it moves, but it is not to be removed.
     for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
       for (const place of places) {
         await this.#clear(place, claims, effort)
         if (this.#stopping || (await this.#missing()) <= 0) return
       }
-    if (isNew) await this.#giveUpOldest(claims)
+    // Room comes back when the archives have caught up: publishers wait for that, and nobody loses a message over it.
+    const isBehind = await this.#services.relieve(await this.#missing())
+    if (isNew && !isBehind) await this.#giveUpOldest(claims)
   }
 
   /** Removes the oldest, place by place, but only where that can make room enough: a disk that others fill is no reason to lose messages. */

@@ -58,6 +58,9 @@ export class TopicList implements TopicDirectory {
   /** Partitions stay: they belong to those who made them. Rejects with conflict for a topic that has nothing else. */
   async deleteTopic(name: string): Promise<boolean> {
     const storages = new Set(this.#find(name).flatMap(({ log }) => (log.partition === undefined ? [log.storage] : [])))
+    // The index forgets a topic whose records have all left for an archive.
+    for (const { machine } of this.#table.concerned(name))
+      if (machine.archive.takes(name) && this.#table.describe(machine.log)?.partition === undefined) storages.add(machine.storage)
     if (storages.size === 0 && this.#table.hasPartitions(name))
       throw new PlatformError(
         ERROR_CODES.conflict,

@@ -15,9 +15,11 @@ import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { type TopicLimits, TopicRetention } from '../log/topic-retention.ts'
 import { createScrubberMetrics, registerDamageGauges, registerIndexGauges } from './engine-metrics.ts'
 
-/** What is kept of single topics, out of `[[topic]]`. A table without limits shields the topics that match it from those that follow. */
+/** What is kept of single topics, out of `[[topic]]`. A table without limits shields the topics that match it from those that follow; so does one with an archive, whose messages go once they are there. */
 export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
-  topics.map(({ filter, maxAge, maxBytes }) => ({ filter, maxAgeMs: maxAge ?? 0, maxBytes: maxBytes ?? 0 }))
+  topics.map(({ filter, maxAge = 0, maxBytes = 0, archive }) =>
+    archive === undefined ? { filter, maxAgeMs: maxAge, maxBytes } : { filter, maxAgeMs: 0, maxBytes: 0 },
+  )
 
 /** Readers that one sentence names. */
 const READERS_SHOWN = 10
@@ -106,10 +108,11 @@ export class Upkeep {
     await this.#last
   }
 
-  /** One round of retention over all logs. */
-  retain(nowMs: number): Promise<void> {
+  /** One round of retention over all logs. `copies`: removes what archives have. */
+  retain(nowMs: number, copies?: RetentionRound): Promise<void> {
     return this.alone(async () => {
       const stopped = (): boolean => this.#stopping
+      await copies?.run(nowMs, stopped)
       // Topics first: files in which nothing is left are then given up in the same round.
       for (const { topics, round } of [...this.#logs.values()]) if (round === undefined) await topics.run(this.#limits, nowMs, stopped)
       for (const { round } of [...this.#logs.values()]) await round?.run(nowMs, stopped)

@@ -429,13 +429,14 @@ const sessionText = (key: SessionKey): string => `${key.tenant}\0${key.clientId}
 const retainedText = (tenant: string, topic: string): string => `${tenant}\0${topic.replaceAll('/', '\0')}`
 
 /** Pair of the key-value store with what ids of records begin with: a cluster that is made of a backup gives other records the same positions. */
-const RECORD_IDS = Buffer.from('connector-ids')
+/** Pairs that say how the ids of a cluster's records begin, and the names of its objects in archives. */
+const OF_ONE_CLUSTER = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
 
-/** Whether a key holds what a cluster made of a backup must not have: where the nodes of the old one are reached, and how ids of its records begin. */
+/** Whether a key holds what a cluster made of a backup must not have: where the nodes of the old one are reached, and what was drawn for it. */
 export function isOfOneCluster(key: Buffer): boolean {
   if (key[0] !== LAYER) return false
   const table = key[PREFIX_BYTES - 1]
-  return table === TABLE.member || (table === TABLE.kvPair && key.subarray(PREFIX_BYTES).equals(RECORD_IDS))
+  return table === TABLE.member || (table === TABLE.kvPair && OF_ONE_CLUSTER.some((name) => key.subarray(PREFIX_BYTES).equals(name)))
 }
 
 const COUNTED: ReadonlyMap<number, string> = new Map([

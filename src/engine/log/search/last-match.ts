@@ -4,7 +4,7 @@
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { inTurns } from '#base/turns'
-import type { Position } from '#contract/client/engine-client'
+import type { Position, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../filter-set.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
@@ -41,20 +41,30 @@ export function lastMatchInTail(tail: Tail, filter: string, from: Position): { r
 export async function lastMatch(machine: StripeMachine, clock: Clock, filter: string, range: Range): Promise<Position | undefined> {
   const from = Math.max(range.from, machine.first)
   if (from >= range.to) return undefined
-  const filters = new FilterSet([filter])
   const dictionary = range.to - from > WINDOW ? machine.stored?.dictionary : undefined
-  let to = dictionary === undefined ? range.to : Math.min(range.to, (await lastPositionOf(dictionary, clock, filter, from)) + 1)
+  const to = dictionary === undefined ? range.to : Math.min(range.to, (await lastPositionOf(dictionary, clock, filter, from)) + 1)
+  const filters = new FilterSet([filter])
+  return await lastOfReads((at, bytesMax, recordsMax) => machine.catchUp.readMatching(filters, at, bytesMax, recordsMax), { from, to })
+}
+
+/** Reads the matching records from a position on, as they are stored. */
+type MatchingRead = (from: Position, bytesMax: number, recordsMax: number) => Promise<ReadResult>
+
+/** Position after the last record in the range that `read` gives; undefined when there is none. */
+export async function lastOfReads(read: MatchingRead, range: Range): Promise<Position | undefined> {
+  const { from } = range
+  let { to } = range
   // Further and further back until something matches, and then by halves to the last one.
   let found: Match | undefined
   for (let span = WINDOW; found === undefined; span *= 4) {
     if (to <= from) return undefined
     const begin = Math.max(from, to - span)
-    found = await firstMatches(machine, filters, { from: begin, to })
+    found = await firstMatches(read, { from: begin, to })
     if (found === undefined) to = begin
   }
   while (found.next < to) {
     const middle: Position = to - found.next > WINDOW ? Math.floor((found.next + to) / 2) : found.next
-    const later = await firstMatches(machine, filters, { from: middle, to })
+    const later = await firstMatches(read, { from: middle, to })
     if (later === undefined) to = middle
     else found = later
   }
@@ -68,9 +78,9 @@ interface Match {
 }
 
 /** The last matching record of the first read that finds any in the range. */
-async function firstMatches({ catchUp }: StripeMachine, filters: FilterSet, { from, to }: Range): Promise<Match | undefined> {
+async function firstMatches(read: MatchingRead, { from, to }: Range): Promise<Match | undefined> {
   for (let at = from; at < to; ) {
-    const { batches, next, atEnd } = await catchUp.readMatching(filters, at, READ_BYTES, to - at)
+    const { batches, next, atEnd } = await read(at, READ_BYTES, to - at)
     for (const batch of batches.toReversed()) {
       const end = endOfLast(batch, to)
       if (end !== undefined) return { end, next: atEnd ? to : next }

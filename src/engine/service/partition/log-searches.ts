@@ -4,6 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { ArchivedSearches } from '../../archive/read/archived-searches.ts'
 import type { LogSearches } from '../../cluster/distant-reads.ts'
 import { lastMatch, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
@@ -15,21 +16,26 @@ export class SearchesHere implements LogSearches {
   readonly #clock: Clock
   readonly #table: LogTable
   readonly #care: PartitionCare
+  readonly #archived: ArchivedSearches | undefined
 
-  constructor(clock: Clock, table: LogTable, care: PartitionCare) {
+  constructor(clock: Clock, table: LogTable, care: PartitionCare, archived: ArchivedSearches | undefined) {
+    this.#archived = archived
     this.#clock = clock
     this.#table = table
     this.#care = care
   }
 
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
-    const times = this.#care.timesOf(this.#whole(log, 0).log)
+    const machine = this.#whole(log, 0)
+    const times = this.#care.timesOf(machine.log)
     if (times === undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${log} is not open as a partition on this node`)
-    return await times.find(timeMs)
+    return await (this.#archived?.packedAt(machine, timeMs, (ms) => times.find(ms)) ?? times.find(timeMs))
   }
 
   async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
-    return await lastMatch(this.#whole(log, range.to), this.#clock, filter, range)
+    const machine = this.#whole(log, range.to)
+    const local = await lastMatch(machine, this.#clock, filter, range)
+    return this.#archived === undefined ? local : await this.#archived.lastMatch(machine, filter, range, local)
   }
 
   #whole(log: LogId, end: Position): StripeMachine {

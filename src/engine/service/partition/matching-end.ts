@@ -30,7 +30,7 @@ export class MatchingEnd {
 
   async get(): Promise<Position | undefined> {
     if (this.#lookedTo !== this.#machine.end || this.#isDoubtful) await this.#alone.run(() => this.#update())
-    return this.#end !== undefined && this.#end > this.#machine.first ? this.#end : undefined
+    return this.#end !== undefined && this.#end > this.#machine.oldest ? this.#end : undefined
   }
 
   get #isDoubtful(): boolean {
@@ -38,7 +38,7 @@ export class MatchingEnd {
   }
 
   async #update(): Promise<void> {
-    const { end: to, first, tail } = this.#machine
+    const { end: to, oldest: first, tail } = this.#machine
     const from = Math.max(first, this.#lookedTo)
     const { end: inTail, clearFrom } = lastMatchInTail(tail, this.#filter, from)
     const later = inTail ?? (clearFrom > from ? await this.#search({ from, to: clearFrom }) : undefined)
@@ -48,7 +48,7 @@ export class MatchingEnd {
   }
 
   async #lastUpTo(end: Position): Promise<Position | undefined> {
-    const { first } = this.#machine
+    const { oldest: first } = this.#machine
     if (end <= first) return undefined
     return (await this.#search({ from: end - 1, to: end })) ?? (await this.#search({ from: first, to: end - 1 }))
   }

@@ -57,6 +57,10 @@ export class PartitionCare {
     return this.#partitions.get(log)?.retention
   }
 
+  keepingOf(log: LogId): PartitionKeeping | undefined {
+    return this.#partitions.get(log)?.keeping()
+  }
+
   timesOf(log: LogId): PackedTimes | undefined {
     return this.#partitions.get(log)?.times
   }

@@ -58,18 +58,26 @@ export class PartitionRetention implements RetentionRound {
     return keeping !== undefined && keeping.compaction === undefined && (keeping.maxAgeMs > 0 || keeping.maxBytes > 0)
   }
 
-  /** What the keeper of room does with it. Nothing is known of its readers, so records go only when unread ones are given up. */
+  /** All that retention may remove of it is in an archive. */
+  get isArchived(): boolean {
+    const { archive, start } = this.#stripe.machine
+    return archive.series.some(({ progress, from }) => progress.isOpen && from <= start)
+  }
+
+  /** What the keeper of room does with it. Nothing is known of its readers, so records that no archive has go only when unread ones are given up. */
   readonly clearing: RoomClearing = {
-    oldestMs: async () => (this.mayLose && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY),
+    oldestMs: async () =>
+      (this.mayLose || this.isArchived) && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY,
     run: async (_claims: Claims, { through, givesUp }: ClearingGoal) => {
       const { machine } = this.#stripe
       const { start } = machine
-      if (!givesUp || !this.mayLose) return { bytes: 0, lost: 0 }
+      if (!(givesUp && this.mayLose) && !this.isArchived) return { bytes: 0, lost: 0 }
+      const isLoss = !this.isArchived
       await this.#store.writer.persist()
       const { storedBytes } = this.#store.writer
       Object.assign(this.#limits, { maxAgeMs: 0, maxBytes: 0 })
       await this.#retention.run(0, () => machine.isAbandoned, through)
-      return { bytes: Math.max(0, storedBytes - this.#store.writer.storedBytes), lost: machine.start - start }
+      return { bytes: Math.max(0, storedBytes - this.#store.writer.storedBytes), lost: isLoss ? machine.start - start : 0 }
     },
   }
 
@@ -106,9 +114,9 @@ export class PartitionRetention implements RetentionRound {
   /** So all nodes name the same first position, also those that have no records to go by. A replica that misses it removes by its own rounds. */
   #tellStart(): void {
     const stripe = this.#stripe
-    const { start, trim } = stripe.machine
-    if (!stripe.leading || start <= trim.position) return
-    stripe.trim(start).catch((error: unknown) => {
+    const { oldest, trim } = stripe.machine
+    if (!stripe.leading || oldest <= trim.position) return
+    stripe.trim(oldest).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
     })
   }

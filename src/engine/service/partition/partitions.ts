@@ -106,7 +106,7 @@ export class Partitions implements PartitionClient {
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
     const { table } = this.#parts
     const machine = table.get(log)?.machine
-    if (machine === undefined || machine.first === machine.end || table.describe(log)?.partition === undefined) return undefined
+    if (machine === undefined || machine.oldest === machine.end || table.describe(log)?.partition === undefined) return undefined
     return await this.#searchesOf(machine).packedAt(machine.log, timeMs)
   }
 

@@ -2,8 +2,8 @@
 // A view: a Kafka topic that shows the stored MQTT messages of a filter. Its partitions are the stripes that such messages go to (D-822).
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
+import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Hashing } from '#base/port/hashing'
-import { covers, filterLevels, overlaps } from '#broker'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
 
 /** One set of stripes. */

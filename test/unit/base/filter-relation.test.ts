@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import { isValidFilter, matches } from '#base/topic-filter'
-import { covers, filterLevels, overlaps } from '../../../../src/broker/security/filter-relation.ts'
 
 const isCovered = (outer: string, inner: string): boolean => covers(filterLevels(outer), filterLevels(inner))
 const meet = (a: string, b: string): boolean => overlaps(filterLevels(a), filterLevels(b))

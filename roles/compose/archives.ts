@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// The archives of a node, as its engine is given them.
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import type { Disk } from '#base/port/disk'
+import type { Random } from '#base/port/random'
+import type { Archives } from '#contract/client/pack-store'
+import type { ArchiveOptions } from '#engine'
+import type { MetaService } from '#meta'
+import type { ConfiguredArchives } from '#storage'
+
+/** What the configuration names; the simulator has its own. */
+export type NodeArchives = Archives & Component & Pick<ConfiguredArchives, 'describe' | 'problemOf'>
+
+export interface ArchiveParts {
+  readonly archives: NodeArchives
+  /** It refuses when it is full, where that of the logs waits. */
+  readonly cacheDisk: Disk
+  readonly random: Random
+}
+
+export const archiveOptions = ({ archives, cacheDisk, random }: ArchiveParts, config: Config, meta: MetaService): ArchiveOptions => ({
+  archives,
+  cacheDisk,
+  random: random.stream('archives'),
+  close: () => archives.stop(),
+  kv: meta.kv,
+  clusterName: config.clusterName,
+  areKnown: () => meta.knowsArchives,
+  cacheBytes: () => config.engine.archiveCacheBytes,
+})

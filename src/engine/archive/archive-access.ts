@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+// The way to the archives for all that the engine does with them. It knows what fails: that is what operators are warned of.
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { Logger } from '#base/port/logger'
+import type { LogId } from '#contract/client/engine-client'
+import type { Archive, Archives } from '#contract/client/pack-store'
+import type { Pack } from '../log/archived/pack.ts'
+import type { Series } from '../log/archived/series.ts'
+import type { PlacedPack } from './pack/pack-reads.ts'
+
+/** Nobody may try again what has failed, so a failure is forgotten after a while. */
+const REMEMBERED_MS = 300_000
+const DAMAGED_MAX = 1000
+const DAMAGED_SHOWN = 10
+
+/** A backend may refuse one kind of work and do the others. */
+export type ArchiveWork = 'writing' | 'reading' | 'deleting'
+
+export interface ArchiveFailure {
+  readonly archive: string
+  readonly work: ArchiveWork
+  readonly reason: string
+  /** Ms since 1970. */
+  readonly sinceMs: number
+  readonly lastMs: number
+}
+
+export interface DamagedPack {
+  readonly log: LogId
+  readonly series: Series
+  readonly pack: Pack
+  readonly reason: string
+}
+
+export class ArchiveAccess {
+  readonly #archives: Archives
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #isStopping: () => boolean
+  /** By work and archive. */
+  readonly #failures = new Map<string, ArchiveFailure>()
+  /** By name. */
+  readonly #damaged = new Map<string, DamagedPack>()
+  /** Calls that have failed since the start. */
+  failureCount = 0
+
+  constructor(archives: Archives, clock: Clock, logger: Logger, isStopping: () => boolean) {
+    this.#isStopping = isStopping
+    this.#archives = archives
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  get failures(): readonly ArchiveFailure[] {
+    const nowMs = this.#clock.realtime()
+    for (const [key, { lastMs }] of this.#failures) if (nowMs - lastMs > REMEMBERED_MS) this.#failures.delete(key)
+    return [...this.#failures.values()]
+  }
+
+  get damaged(): readonly DamagedPack[] {
+    for (const [name, { series, pack }] of this.#damaged) if (pack.to <= series.progress.start) this.#damaged.delete(name)
+    return [...this.#damaged.values()]
+  }
+
+  /** Rejects with notReady when the archive fails, and with what `call` says of a single object: notFound or dataDamaged. */
+  async use<Result>(name: string, work: ArchiveWork, call: (archive: Archive) => Promise<Result>): Promise<Result> {
+    const key = `${work} ${name}`
+    try {
+      const archive = this.#archives.get(name)
+      if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, 'this node has no [[archive]] table of that name')
+      const result = await call(archive)
+      if (this.#failures.delete(key)) this.#logger.log('info', 'an archive works again', { archive: name, work })
+      return result
+    } catch (error) {
+      if (!isPlatformError(error) || isOfObject(error)) throw error
+      if (this.#isStopping()) throw new PlatformError(ERROR_CODES.stopping, `archive '${name}' is not used any more: this node is stopping`)
+      const lastMs = this.#clock.realtime()
+      const known = this.#failures.get(key)
+      this.failureCount++
+      this.#failures.set(key, { archive: name, work, reason: error.message, sinceMs: known?.sinceMs ?? lastMs, lastMs })
+      if (known === undefined) this.#logger.log('warn', 'an archive fails', { archive: name, work, reason: error.message })
+      throw new PlatformError(ERROR_CODES.notReady, `archive '${name}': ${error.message}`, { cause: error })
+    }
+  }
+
+  /** Rejects with notReady when the archive fails, and with dataDamaged when the pack is missing or damaged. */
+  async read<Result>(log: LogId, series: Series, pack: Pack, call: (placed: PlacedPack) => Promise<Result>): Promise<Result> {
+    try {
+      const result = await this.use(series.archive, 'reading', ({ store }) => call({ store, pack }))
+      this.#damaged.delete(pack.name)
+      return result
+    } catch (error) {
+      if (!isPlatformError(error) || !isOfObject(error)) throw error
+      if (pack.to <= series.progress.start) throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
+      const reason = error.code === ERROR_CODES.notFound ? 'this node does not find it there' : error.message
+      const damaged = { log, series, pack, reason }
+      if (!this.#damaged.has(pack.name) && this.#damaged.size < DAMAGED_MAX) {
+        this.#damaged.set(pack.name, damaged)
+        this.#logger.log('error', 'a pack is missing or damaged', { archive: series.archive, pack: pack.name, reason })
+      }
+      throw new PlatformError(ERROR_CODES.dataDamaged, sentenceOf(damaged), { cause: error })
+    }
+  }
+
+  forget({ name }: Pack): void {
+    this.#damaged.delete(name)
+  }
+
+  warnings(): readonly string[] {
+    const failing = this.failures.map(({ archive, work, reason }) => `archive '${archive}' fails at ${work}, ${COSTS[work]}: ${reason}`)
+    return [...failing, ...this.damaged.slice(0, DAMAGED_SHOWN).map(sentenceOf)]
+  }
+}
+
+const COSTS: Readonly<Record<ArchiveWork, string>> = {
+  writing: 'so messages stay on the local disk',
+  reading: 'so readers of older messages wait, and messages stay on the local disk',
+  deleting: 'so it keeps objects that are not needed',
+}
+
+const isOfObject = ({ code }: PlatformError): boolean => code === ERROR_CODES.notFound || code === ERROR_CODES.dataDamaged
+
+const sentenceOf = ({ log, series, pack, reason }: DamagedPack): string =>
+  `log ${log}: positions ${pack.from} to ${pack.to} are in ${pack.name} of archive '${series.archive}', which can't be read (${reason}); all nodes must reach the same place: put the object there, or remove the range`

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the names of a cluster's objects in archives begin with. Whoever needs it first draws it; the metadata keeps it, and a restore leaves it behind.
+import type { Random } from '#base/port/random'
+import type { KvClient } from '#contract/client/kv-client'
+
+const KEY = Buffer.from('archive-owner')
+const DRAWN_BYTES = 6
+
+export class ArchiveOwner {
+  readonly #kv: Pick<KvClient, 'get' | 'compareAndSet'>
+  readonly #random: Random
+  readonly #clusterName: string
+  #name: string | undefined
+
+  constructor(kv: Pick<KvClient, 'get' | 'compareAndSet'>, random: Random, clusterName: string) {
+    this.#kv = kv
+    this.#random = random
+    this.#clusterName = clusterName
+  }
+
+  /** Rejects as the metadata does. */
+  async get(): Promise<string> {
+    while (this.#name === undefined) {
+      const { item } = await this.#kv.get(KEY)
+      if (item !== undefined) this.#name = item.value.toString()
+      else await this.#kv.compareAndSet(KEY, 0, Buffer.from(`${this.#clusterName}-${this.#random.bytes(DRAWN_BYTES).toString('hex')}`))
+    }
+    return this.#name
+  }
+}

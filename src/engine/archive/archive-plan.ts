@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the settings of topics say about archives: which topics go where, and how long they are kept here and there.
+import { FilterList } from '#base/filter-list'
+import { covers, filterLevels, overlaps } from '#base/filter-relation'
+import type { Archives } from '#contract/client/pack-store'
+import { Selection, type SelectionRule } from '../log/archived/selection.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+/** With more pairs of tables than this, nobody looks which of them have topics in common. */
+const PAIRS_MAX = 100_000
+const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
+
+/** Of a `[[topic]]` table; durations in ms. */
+export interface TopicArchiving {
+  readonly filter: string
+  readonly archive?: string | undefined
+  readonly keepLocal?: number | undefined
+  readonly maxAge?: number | undefined
+}
+
+export class ArchivePlan {
+  /** The ages at which local copies of archived topics go, each once. */
+  readonly localAgesMs: readonly number[]
+  /** No archived record expires before this age. */
+  readonly shortestAgeMs: number
+  readonly #archives: Archives
+  readonly #tables: FilterList<TopicArchiving>
+  readonly #ofStripes: ReadonlyMap<string, Selection>
+  /** By archive. */
+  readonly #shortestLocalAgesMs = new Map<string, number>()
+
+  /** Of several tables that match a topic, the first decides alone. */
+  constructor(tables: readonly TopicArchiving[], archives: Archives) {
+    this.#archives = archives
+    this.#tables = new FilterList(tables)
+    const agesMs = new Set<number>()
+    let shortestAgeMs = NEVER
+    for (const table of tables) {
+      shortestAgeMs = Math.min(shortestAgeMs, this.#maxAgeOf(table))
+      if (table.archive === undefined) continue
+      const ageMs = this.#localAgeOf(table)
+      if (ageMs < NEVER) agesMs.add(ageMs)
+      this.#shortestLocalAgesMs.set(table.archive, Math.min(ageMs, this.shortestLocalAgeMs(table.archive)))
+    }
+    this.localAgesMs = [...agesMs]
+    this.shortestAgeMs = shortestAgeMs
+    this.#ofStripes = new Map([...this.#shortestLocalAgesMs.keys()].map((archive) => [archive, selectionOf(tables, archive)]))
+  }
+
+  /** No topic has an archive. */
+  get isEmpty(): boolean {
+    return this.#ofStripes.size === 0
+  }
+
+  /** By archive. `topic`: of a log that has only this one. */
+  selections(topic: string | undefined): ReadonlyMap<string, Selection> {
+    if (topic === undefined) return this.#ofStripes
+    const archive = this.#tables.first(topic)?.archive
+    return archive === undefined ? NO_SELECTIONS : new Map([[archive, new Selection([{ filter: topic, isTaken: true }])]])
+  }
+
+  localAgeMs(topic: string): number {
+    const table = this.#tables.first(topic)
+    return table?.archive === undefined ? NEVER : this.#localAgeOf(table)
+  }
+
+  shortestLocalAgeMs(archive: string): number {
+    return this.#shortestLocalAgesMs.get(archive) ?? NEVER
+  }
+
+  maxAgeMs(topic: string): number {
+    const table = this.#tables.first(topic)
+    return table === undefined ? NEVER : this.#maxAgeOf(table)
+  }
+
+  /** The age at which no topic of a selection is wanted any more. A topic of which the settings say nothing has the limit of the archive. */
+  longestAgeMs(selection: Selection, archive: string): number {
+    const { filters } = selection
+    const ofArchive = this.#archives.get(archive)?.maxAgeMs ?? NEVER
+    const { items } = this.#tables
+    const ageOf = (table: TopicArchiving): number => table.maxAge ?? (table.archive === undefined ? ofArchive : this.#maxAgeOf(table))
+    if (filters.length * items.length > PAIRS_MAX) {
+      const known = new Set(items.map(({ filter }) => filter))
+      return items.reduce((ms, table) => Math.max(ms, ageOf(table)), filters.every((filter) => known.has(filter)) ? 0 : ofArchive)
+    }
+    let longestMs = 0
+    for (const taken of filters.map(filterLevels)) {
+      const last = items.findIndex(({ filter }) => covers(filterLevels(filter), taken))
+      if (last < 0) longestMs = Math.max(longestMs, ofArchive)
+      for (const table of last < 0 ? items : items.slice(0, last + 1))
+        if (overlaps(filterLevels(table.filter), taken) && !isLeftOut(table, selection)) longestMs = Math.max(longestMs, ageOf(table))
+    }
+    return longestMs
+  }
+
+  #maxAgeOf({ archive, maxAge }: TopicArchiving): number {
+    return maxAge ?? (archive === undefined ? undefined : this.#archives.get(archive)?.maxAgeMs) ?? NEVER
+  }
+
+  #localAgeOf(table: TopicArchiving): number {
+    return Math.min(table.keepLocal ?? NEVER, this.#maxAgeOf(table))
+  }
+}
+
+/** Only the tables that matter are in it, so that a change of another one does not begin a new series. */
+function selectionOf(tables: readonly TopicArchiving[], archive: string): Selection {
+  const rules = tables.map((table): SelectionRule => ({ filter: table.filter, isTaken: table.archive === archive }))
+  const taken = rules.flatMap(({ filter, isTaken }, at) => (isTaken ? [{ at, levels: filterLevels(filter) }] : []))
+  const lastAt = taken.at(-1)?.at ?? -1
+  if (taken.length * lastAt > PAIRS_MAX) return new Selection(rules.slice(0, lastAt + 1))
+  const shields = (filter: string, at: number): boolean =>
+    taken.some((other) => other.at > at && overlaps(filterLevels(filter), other.levels))
+  return new Selection(rules.filter(({ filter, isTaken }, at) => isTaken || shields(filter, at)))
+}
+
+/** Whether a selection has never taken the topics of a table. */
+function isLeftOut({ filter }: TopicArchiving, { rules }: Selection): boolean {
+  const levels = filterLevels(filter)
+  const first = rules.find((rule) => (rule.isTaken ? overlaps : covers)(filterLevels(rule.filter), levels))
+  return first?.isTaken !== true
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// What operators see of the archives, as one node knows them.
+import type { Clock } from '#base/port/clock'
+import type { Metrics } from '#base/port/metrics'
+import type { Series } from '../log/archived/series.ts'
+import type { ArchiveFailure } from './archive-access.ts'
+import type { ArchiveContext } from './archive-context.ts'
+
+export interface ArchiveReport {
+  readonly name: string
+  /** False when logs or topics name it, and the configuration of this node does not. */
+  readonly isConfigured: boolean
+  /** Of all logs: every node that keeps records has the same figures. */
+  readonly packs: number
+  readonly bytes: number
+  readonly records: number
+  /** Append time of the oldest record that waits for its pack in a log that this node leads, ms since 1970. */
+  readonly waitingSinceMs: number | undefined
+  readonly failures: readonly ArchiveFailure[]
+  /** Names of the packs that this node has found missing or damaged. */
+  readonly damaged: readonly string[]
+}
+
+export function reportArchives(
+  { archives, access, logs }: ArchiveContext,
+  waitingSinceMs: (series: Series) => number | undefined,
+): readonly ArchiveReport[] {
+  const byName = new Map<string, Series[]>(archives.all().map(({ name }) => [name, []]))
+  for (const { machine } of logs.all)
+    for (const series of machine.archive.series) {
+      if (!byName.has(series.archive)) byName.set(series.archive, [])
+      byName.get(series.archive)?.push(series)
+    }
+  return [...byName].map(([name, all]) => {
+    const sum = (of: 'packs' | 'bytes' | 'records'): number => all.reduce((count, { progress }) => count + progress[of], 0)
+    const sinceMs = all.reduce((ms, series) => Math.min(ms, waitingSinceMs(series) ?? ms), Number.POSITIVE_INFINITY)
+    return {
+      name,
+      isConfigured: archives.get(name) !== undefined,
+      packs: sum('packs'),
+      bytes: sum('bytes'),
+      records: sum('records'),
+      waitingSinceMs: Number.isFinite(sinceMs) ? sinceMs : undefined,
+      failures: access.failures.filter(({ archive }) => archive === name),
+      damaged: access.damaged.filter(({ series }) => series.archive === name).map(({ pack }) => pack.name),
+    }
+  })
+}
+
+/** Since the start of the node. */
+export interface ArchiveCounts {
+  readonly written: { readonly packs: number; readonly bytes: number }
+  readonly deleted: () => number
+  readonly failures: () => number
+}
+
+export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: () => readonly ArchiveReport[], counts: ArchiveCounts): void {
+  const each = (name: string, help: string, of: (archive: ArchiveReport) => number): void =>
+    metrics.gauges?.(name, help, ['archive'], () => report().map((one) => ({ labels: { archive: one.name }, value: of(one) })))
+  each('robustmq_archive_packs', 'Packs that the logs have in an archive.', ({ packs }) => packs)
+  each('robustmq_archive_bytes', 'Bytes of the packs that the logs have in an archive.', ({ bytes }) => bytes)
+  each('robustmq_archive_failing', 'Whether calls to an archive fail on this node.', ({ failures }) => Number(failures.length > 0))
+  each('robustmq_archive_damaged_packs', 'Packs that this node has found missing or damaged.', ({ damaged }) => damaged.length)
+  each(
+    'robustmq_archive_waiting_seconds',
+    'Age of the oldest message that waits for its pack in a log led by this node.',
+    ({ waitingSinceMs }) => (waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000),
+  )
+  metrics.gauge('robustmq_archive_written_packs_total', 'Packs that this node has added to archives.', () => counts.written.packs)
+  metrics.gauge(
+    'robustmq_archive_written_bytes_total',
+    'Bytes of the packs that this node has added to archives.',
+    () => counts.written.bytes,
+  )
+  metrics.gauge('robustmq_archive_deleted_total', 'Expired and orphaned packs that this node has deleted.', counts.deleted)
+  metrics.gauge('robustmq_archive_failures_total', 'Calls to archives that have failed.', counts.failures)
+}

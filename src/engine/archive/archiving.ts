@@ -1,0 +1,266 @@
+// SPDX-License-Identifier: Apache-2.0
+// All that a node which keeps records does with archives. Each kind of work goes on by itself in each archive, so a backend that hangs holds up nothing else.
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Timer } from '#base/port/clock'
+import type { Disk } from '#base/port/disk'
+import type { Ports } from '#base/port/ports'
+import type { Random } from '#base/port/random'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { KvClient } from '#contract/client/kv-client'
+import type { Archives } from '#contract/client/pack-store'
+import type { Stripe } from '../log/stripe.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import type { Unpacker } from '../log/unpacker.ts'
+import { ArchiveAccess } from './archive-access.ts'
+import type { ArchiveContext, ArchivedLogs } from './archive-context.ts'
+import { ArchiveOwner } from './archive-owner.ts'
+import { ArchivePlan, type TopicArchiving } from './archive-plan.ts'
+import { type ArchiveReport, registerArchiveGauges, reportArchives } from './archive-report.ts'
+import { holdsBytes, LocalCopies } from './local-copies.ts'
+import { PackReader } from './pack/pack-reader.ts'
+import { ArchivedReads } from './read/archived-reads.ts'
+import { ArchivedSearches } from './read/archived-searches.ts'
+import { Packer } from './write/packer.ts'
+import { Packing } from './write/packing.ts'
+import { SeriesKeeper } from './write/series-keeper.ts'
+import { Sweeper } from './write/sweeper.ts'
+
+const ROUND_MS = 500
+/** Work that has failed rests for so long. */
+const REST_MS = 3_000
+const PACKED_POLL_MS = 100
+
+/** What an engine is given so that it can use archives. */
+export interface ArchiveOptions {
+  readonly archives: Archives
+  /** Ends the calls to archives that are under way, for a node that stops. */
+  readonly close: () => Promise<void>
+  /** Of the metadata. */
+  readonly kv: Pick<KvClient, 'get' | 'compareAndSet'>
+  readonly clusterName: string
+  readonly random: Random
+  /** Whether all members of the cluster know the entries about archives. */
+  readonly areKnown: () => boolean
+  /** One that refuses when it is full, and does not wait. */
+  readonly cacheDisk: Disk | undefined
+  readonly cacheBytes: () => number
+}
+
+/** What the engine lends it. */
+export interface ArchivingServices {
+  readonly logs: ArchivedLogs
+  readonly unpacker: Unpacker
+  readonly metricsOf: (machine: StripeMachine) => StripeMetrics
+  /** Undefined while it is not known whether the log is compacted. */
+  readonly isCompacted: (log: LogId) => boolean | undefined
+  /** Asks the catalogue which logs were removed. */
+  readonly goneLogs: () => Promise<(log: LogId) => boolean>
+  /** Local records from there on could not be read. */
+  readonly onDamage: (log: LogId, position: Position) => void
+}
+
+export type ArchivingPorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'probe' | 'crash'>
+
+export class Archiving {
+  readonly reads: ArchivedReads
+  readonly searches: ArchivedSearches
+  readonly #ports: ArchivingPorts
+  readonly #options: ArchiveOptions
+  readonly #context: ArchiveContext
+  readonly #packs: PackReader
+  readonly #sweeper: Sweeper
+  readonly #keeper: SeriesKeeper
+  readonly #packing: Packing
+  readonly #copies: LocalCopies
+  /** By what it is for: work that is under way, or rests after a failure. */
+  readonly #jobs = new Map<string, Promise<void>>()
+  readonly #restsUntilMs = new Map<string, number>()
+  #plan: ArchivePlan
+  #timer: Timer | undefined
+  #isStarted = false
+  #isStopping = false
+
+  constructor(ports: ArchivingPorts, options: ArchiveOptions, services: ArchivingServices) {
+    const { kv, clock, logger, probe, metrics } = ports
+    const { archives, random } = options
+    const owner = new ArchiveOwner(options.kv, random, options.clusterName)
+    this.#ports = ports
+    this.#options = options
+    this.#plan = new ArchivePlan([], archives)
+    this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes)
+    const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping)
+    const state = { plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
+    const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: services.logs, ...state }
+    this.#context = context
+    this.reads = new ArchivedReads(context, services.unpacker)
+    this.searches = new ArchivedSearches(context, this.reads)
+    this.#sweeper = new Sweeper(context, services.goneLogs)
+    this.#keeper = new SeriesKeeper(context, this.#sweeper, services.isCompacted)
+    const packer = new Packer(context, this.#sweeper)
+    this.#packing = new Packing(context, packer, services.onDamage)
+    this.#copies = new LocalCopies(context, services.metricsOf)
+    const counts = { written: packer.written, deleted: () => this.#sweeper.deleted, failures: () => access.failureCount }
+    registerArchiveGauges(metrics, clock, () => this.report(), counts)
+  }
+
+  /** The logs must be open. */
+  async start(): Promise<void> {
+    await this.#packs.start()
+    this.#isStarted = true
+    this.#holdAll()
+    this.#schedule(0)
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    this.#timer?.cancel()
+    await this.#options.close()
+    await this.#packs.stop()
+    await Promise.all([this.#packing.ended(), ...this.#jobs.values()])
+  }
+
+  /** From the call on, no record goes that these tables send to an archive. */
+  setTopics(tables: readonly TopicArchiving[]): void {
+    this.#plan = new ArchivePlan(tables, this.#options.archives)
+    this.#holdAll()
+    this.#schedule(0)
+  }
+
+  /** Whether reads of a log go through `reads`: it has packs, or may get its first while it is read. */
+  concerns({ archive, stored }: StripeMachine): boolean {
+    return stored !== undefined && (archive.series.length > 0 || archive.wanted.length > 0)
+  }
+
+  /** What the names of this cluster's objects begin with. Rejects while the metadata can't be asked. */
+  owner(): Promise<string> {
+    return this.#context.owner()
+  }
+
+  report(): readonly ArchiveReport[] {
+    return reportArchives(this.#context, (series) => this.#packing.waitingSinceMs(series))
+  }
+
+  warnings(): readonly string[] {
+    const { access, archives, logs } = this.#context
+    if (this.#plan.isEmpty) return access.warnings()
+    const wanted = new Set(logs.all.flatMap(({ machine }) => machine.archive.wanted))
+    const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
+    return [
+      ...unknown.map(
+        (name) => `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk`,
+      ),
+      ...(this.#options.areKnown() ? [] : ['nothing is archived before all members of the cluster run a version that knows archives']),
+      ...access.warnings(),
+    ]
+  }
+
+  /** Packs all that the logs led here have now, without waiting for more. Rejects with notReady when that is not done within `patienceMs`; it goes on then. */
+  async packNow(patienceMs: number): Promise<void> {
+    const { clock, logs } = this.#context
+    const giveUpAtMs = clock.monotonic() + patienceMs
+    const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
+    const isDone = ({ leading, machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
+      !leading || isAbandoned || archive.wanted.every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
+    for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !isDone(stripe, end))) {
+      if (clock.monotonic() >= giveUpAtMs || this.#isStopping)
+        throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? `${left.length} logs are still being packed`)
+      for (const [stripe, end] of left) this.#packing.urge(stripe, end)
+      await new Promise<void>((resolve) => clock.after(PACKED_POLL_MS, resolve))
+    }
+  }
+
+  /** The disk lacks so many bytes although all has gone that nobody needs. Resolves with whether records that wait for an archive take as many: then no other is given up. */
+  async relieve(missingBytes: number): Promise<boolean> {
+    const held = this.#context.logs.all.filter(({ machine }) => this.concerns(machine))
+    if (held.length === 0) return false
+    for (const stripe of held) this.#packing.urge(stripe, stripe.machine.end)
+    await this.#packs.dropCache()
+    const machines = held.map(({ machine }) => machine)
+    return await holdsBytes(machines, missingBytes)
+  }
+
+  /** The first part of a round of retention. */
+  async run(nowMs: number, stopped: () => boolean): Promise<void> {
+    for (const { machine } of this.#context.logs.all)
+      if (!stopped() && !machine.isAbandoned) await this.#copies.thin(machine, nowMs, stopped)
+  }
+
+  /** The records that a removed topic has in packs are not read any more. False when it can have none. */
+  async removeTopic(stripe: Stripe, topic: string): Promise<boolean> {
+    const { archive, end } = stripe.machine
+    return archive.takes(topic) && (await stripe.changeArchive({ kind: 'hide', topic, before: end }))
+  }
+
+  /** A log has been removed with all that it lists. */
+  onLogRemoved({ archive }: StripeMachine): void {
+    if (archive.series.length > 0) this.#sweeper.listSoon()
+  }
+
+  /** Gives up the packs with positions in [from, to) that this node has found missing or damaged, for all nodes. Resolves with the number of their records. */
+  async removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
+    const { access, logs } = this.#context
+    const stripe = logs.get(log)
+    let lost = 0
+    for (const { series, pack } of access.damaged.filter((one) => one.log === log && one.pack.from < to && one.pack.to > from)) {
+      if (stripe !== undefined && (await this.#keeper.giveUp(stripe, series.id, pack))) lost += pack.records
+      access.forget(pack)
+    }
+    return lost
+  }
+
+  #holdAll(): void {
+    for (const stripe of this.#context.logs.all) this.#keeper.hold(stripe)
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel()
+    if (this.#isStarted && !this.#isStopping) this.#timer = this.#ports.clock.after(delayMs, () => this.#round())
+  }
+
+  /** A node without archives has no rounds. */
+  #round(): void {
+    const { logs, archives } = this.#context
+    this.#holdAll()
+    const concerned = logs.all.filter(({ machine }) => this.concerns(machine))
+    if (this.#options.areKnown())
+      for (const stripe of concerned) if (stripe.leading) this.#begin(`log ${stripe.machine.log}`, () => this.#keeper.follow(stripe))
+    this.#packing.look()
+    for (const archive of archives.all()) {
+      this.#begin(`confirm ${archive.name}`, () => this.#confirm(archive.name, concerned))
+      this.#begin(`sweep ${archive.name}`, () => this.#sweeper.run(archive))
+    }
+    if (concerned.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
+  }
+
+  /** A pack that is missing holds up its own log only. */
+  async #confirm(archive: string, stripes: readonly Stripe[]): Promise<void> {
+    let damage: PlatformError | undefined
+    for (const { machine } of stripes)
+      for (const series of machine.archive.series) {
+        if (series.archive !== archive || series.confirmedTo >= series.progress.packedTo) continue
+        try {
+          await this.#copies.confirm(machine, series)
+        } catch (error) {
+          if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+          damage = error
+        }
+      }
+    if (damage !== undefined) throw damage
+  }
+
+  /** Unless the same is under way, or rests. */
+  #begin(name: string, work: () => Promise<void>): void {
+    const { clock, logger, crash } = this.#ports
+    if (this.#jobs.has(name) || clock.monotonic() < (this.#restsUntilMs.get(name) ?? 0)) return
+    this.#restsUntilMs.delete(name)
+    const job = work().catch((error: unknown) => {
+      if (!isPlatformError(error)) return crash(error as Error)
+      this.#restsUntilMs.set(name, clock.monotonic() + REST_MS)
+      logger.log('debug', 'work on an archive waits', { work: name, reason: error.message })
+    })
+    this.#jobs.set(name, job)
+    void job.then(() => this.#jobs.delete(name))
+  }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// The local copies of archived records. Each replica lets go of its own, and only after it has found their packs in the archive itself: a directory that the nodes do not share,
+// or a backend that has lost an object, then costs room and not messages (D-904).
+import { must } from '#base/assert'
+import type { Position } from '#contract/client/engine-client'
+import { PackList } from '../log/archived/pack-list.ts'
+import type { Series } from '../log/archived/series.ts'
+import type { Chunk } from '../log/key-layout.ts'
+import { RunRemoval } from '../log/run-removal.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import type { ArchiveContext } from './archive-context.ts'
+import type { ArchivePlan } from './archive-plan.ts'
+
+const CHUNKS_STEP = 64
+const PACKS_AT_ONCE = 4
+
+/** How far a log has been thinned, by these settings and series. */
+interface Thinning {
+  readonly plan: ArchivePlan
+  readonly series: readonly Series[]
+  /** By age. */
+  readonly doneTo: Map<number, Position>
+}
+
+export class LocalCopies {
+  readonly #context: ArchiveContext
+  readonly #metricsOf: (machine: StripeMachine) => StripeMetrics
+  readonly #thinnings = new WeakMap<StripeMachine, Thinning>()
+
+  constructor(context: ArchiveContext, metricsOf: (machine: StripeMachine) => StripeMetrics) {
+    this.#context = context
+    this.#metricsOf = metricsOf
+  }
+
+  /** Looks for the packs of a series that this replica has not seen yet. Rejects with notReady or dataDamaged. */
+  async confirm(machine: StripeMachine, series: Series): Promise<void> {
+    const { kv, access, packs, isStopping } = this.#context
+    const list = new PackList(kv, machine)
+    const { count } = machine.replacement
+    const isCurrent = (): boolean =>
+      machine.replacement.count === count && machine.replacement.underWay === undefined && !machine.isAbandoned
+    while (series.confirmedTo < series.progress.packedTo && machine.archive.get(series.id) === series && isCurrent() && !isStopping()) {
+      const { packedTo } = series.progress
+      await list.upToDate()
+      const found = await list.after(series.id, Math.max(series.confirmedTo, machine.start), PACKS_AT_ONCE)
+      await Promise.all(found.map((pack) => access.read(machine.log, series, pack, (placed) => packs.confirm(placed))))
+      if (!isCurrent()) return
+      const saved = machine.archive.confirm(series, found.at(-1)?.to ?? packedTo)
+      must(machine.stored, 'a log with archives is stored').writer.add([saved], 0)
+    }
+  }
+
+  /** Removes the copies that are older than their topics keep them. Part of a round of retention. */
+  async thin(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
+    const plan = this.#context.plan()
+    if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
+    await machine.replacement.care(async () => {
+      const { series } = machine.archive
+      const known = this.#thinnings.get(machine)
+      const thinning = known?.plan === plan && known.series === series ? known : { plan, series, doneTo: new Map() }
+      this.#thinnings.set(machine, thinning)
+      const removal = new RunRemoval(machine, this.#metricsOf(machine))
+      for (const ageMs of plan.localAgesMs) while (!stopped() && (await this.#step(machine, thinning, removal, ageMs, nowMs)));
+      await removal.raiseStart()
+    })
+  }
+
+  /** False when there is no more to do. */
+  async #step(machine: StripeMachine, { plan, doneTo }: Thinning, removal: RunRemoval, ageMs: number, nowMs: number): Promise<boolean> {
+    const { log, dictionary } = must(machine.stored, 'a log with archives is stored')
+    const { archive } = machine
+    const bound = Math.min(removal.bound, archive.awaitedFrom)
+    const chunks = await log.chunks(doneTo.get(ageMs) ?? machine.start, bound, CHUNKS_STEP)
+    const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < nowMs - ageMs && end <= bound)
+    const last = old.at(-1)
+    if (last === undefined || machine.isPartial) return false
+    const isDue = new Map<number, boolean>()
+    const goes = ({ base, end }: Chunk, id: number): boolean => {
+      const name = dictionary.byId(id)?.name
+      if (name !== undefined && !isDue.has(id)) isDue.set(id, plan.localAgeMs(name) === ageMs)
+      return name !== undefined && isDue.get(id) === true && archive.has(name, base, end)
+    }
+    if ((await removal.removeCopies(old, goes)) > 0) this.#context.probe.reached('engine.archive.thinned')
+    doneTo.set(ageMs, last.end)
+    return old.length === CHUNKS_STEP
+  }
+}
+
+/** Whether these logs keep at least so many bytes on the disk because an archive may still have to get them. */
+export async function holdsBytes(machines: readonly StripeMachine[], bytes: number): Promise<boolean> {
+  let left = bytes
+  for (const machine of machines) {
+    let from = Math.max(machine.archive.awaitedFrom, machine.start)
+    while (machine.stored !== undefined && !machine.isPartial && from < machine.end && left > 0) {
+      const chunks = await machine.stored.log.chunks(from, machine.end, CHUNKS_STEP)
+      for (const chunk of chunks) left -= chunk.bytes
+      from = chunks[CHUNKS_STEP - 1]?.end ?? machine.end
+    }
+  }
+  return left <= 0
+}

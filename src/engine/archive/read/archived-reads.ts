@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads of a log whose older records are in archives. Before the local start of the log, packs alone are read. From there to where this replica has thinned it, a record may be
+// local, in a pack, or both, so they are merged. After that the replica has everything.
+//
+// Local records are read first and packs afterwards: a record that leaves the disk in between is in a pack by then.
+import { must } from '#base/assert'
+import type { KeyReadRequest, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { PackList } from '../../log/archived/pack-list.ts'
+import type { Series } from '../../log/archived/series.ts'
+import { FilterSet } from '../../log/filter-set.ts'
+import { RecordSelection } from '../../log/record-selection.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { Unpacker } from '../../log/unpacker.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import { type LeftOut, mergeRecords } from '../merge-records.ts'
+import type { Page, PageRequest } from '../pack/pack-reads.ts'
+
+/** Packs that a reader is announced to, beyond the one that it is in. */
+const PACKS_AHEAD = 16
+const ALL = Number.POSITIVE_INFINITY
+
+type Request = Omit<ReadRequest, 'log'>
+
+/** Of a log from which readers with these filters have to read packs at or after `from`, the series that concern them. Empty when the replica has all that they want. */
+export function seriesFor(machine: StripeMachine, filters: FilterSet, from: Position): readonly Series[] {
+  if (from >= Math.max(machine.start, machine.archive.thinnedTo)) return []
+  return machine.archive.series.filter(
+    ({ progress, selection }) => progress.packs > 0 && progress.end > from && selection.mayMatch(filters),
+  )
+}
+
+/** From here on this replica has all that these series have. */
+export const localFrom = (machine: StripeMachine, all: readonly Series[]): Position =>
+  Math.min(Math.max(machine.start, machine.archive.thinnedTo), Math.max(0, ...all.map(({ progress }) => progress.end)), machine.end)
+
+/** All reject with notReady while an archive that is needed fails, and with dataDamaged. */
+export class ArchivedReads {
+  readonly #context: ArchiveContext
+  readonly #unpacker: Unpacker
+
+  constructor(context: ArchiveContext, unpacker: Unpacker) {
+    this.#context = context
+    this.#unpacker = unpacker
+  }
+
+  async read(machine: StripeMachine, request: Request): Promise<ReadResult> {
+    const { from, bytesMax, recordsMax, asStored = false } = request
+    const filters = new FilterSet(request.filters)
+    if (!isArchived(machine, filters, from)) {
+      const result = await machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, asStored)
+      if (!isArchived(machine, filters, from)) return result
+    }
+    return await machine.replacement.read(() => this.#readMerged(machine, filters, request))
+  }
+
+  /** Packs have no index of keys: the records of the topic are looked through. */
+  async readKey(machine: StripeMachine, request: Omit<KeyReadRequest, 'log'>, isIndexed: boolean): Promise<ReadResult> {
+    const { topic, key, from, bytesMax } = request
+    const filters = new FilterSet([topic])
+    if (!isArchived(machine, filters, from)) {
+      const result = await machine.keyReads.read(request, isIndexed)
+      if (!isArchived(machine, filters, from)) return result
+    }
+    const result = await this.read(machine, { filters: [topic], from, bytesMax })
+    const selection = new RecordSelection()
+    return { ...result, batches: result.batches.flatMap((batch) => selection.select([batch], { filters, key, from, to: ALL }, ALL) ?? []) }
+  }
+
+  async fetch(machine: StripeMachine, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
+    const local = await machine.catchUp.fetch(positions)
+    const all = seriesFor(machine, EVERYTHING, positions[0] ?? ALL)
+    if (all.length === 0) return local
+    const found = positionsIn(local)
+    const to = localFrom(machine, all)
+    const missing = positions.filter((position) => position < to && !found.has(position))
+    const lists = await machine.replacement.read(() => Promise.all(all.map((series) => this.#fetchPacked(machine, series, missing))))
+    return mergeRecords([local, ...lists], ALL, this.#hiddenIn(machine)).batches
+  }
+
+  async #readMerged(machine: StripeMachine, filters: FilterSet, request: Request): Promise<ReadResult> {
+    const { from, asStored = false } = request
+    const limits = { bytesMax: Math.max(request.bytesMax, 1), recordsMax: Math.max(request.recordsMax ?? ALL, 1) }
+    machine.requireHeld(from)
+    const { start } = machine
+    const known = seriesFor(machine, filters, from)
+    const first = Math.max(from, Math.min(start, ...known.map(({ progress }) => progress.start)))
+    const local = first < start ? undefined : await machine.catchUp.readMatching(filters, first, limits.bytesMax, limits.recordsMax)
+    const all = seriesFor(machine, filters, from)
+    const to = Math.max(first, Math.min(localFrom(machine, all), local?.next ?? start))
+    const wanted = { filters, from: first, to, ...limits }
+    const pages = first === to ? [] : await Promise.all(all.map((series) => this.#readSeries(machine, series, wanted)))
+    const end = Math.min(to, ...pages.map(({ next }) => next))
+    const found = [...(local === undefined ? [] : [local]), ...pages].filter(({ batches }) => batches.length > 0)
+    const hidden = this.#hiddenIn(machine)
+    const isPlain = found.length <= 1 && found.every(({ batches, next }) => next <= end && !batches.some((batch) => hidden(batch)))
+    const lists = found.map(({ batches }) => batches)
+    const merged = isPlain ? { batches: lists[0] ?? [], leftOut: 0 } : mergeRecords(lists, end, hidden)
+    const isPacked = !asStored && merged.batches.some(({ hasPacked }) => hasPacked)
+    const { batches, next = end } = isPacked ? this.#unpacker.page(machine.log, merged.batches, first, limits) : { ...merged, next: end }
+    const removed = merged.leftOut + removedOfOthers(machine, filters, first, next)
+    this.#context.probe.reached(local === undefined ? 'engine.archive.read' : 'engine.archive.read-merged')
+    return {
+      batches,
+      next,
+      atEnd: next === machine.end,
+      ...lossBefore(machine, filters, known, from, first),
+      ...(removed > 0 && { removed }),
+    }
+  }
+
+  /** Reads on in the first pack that has something at or after `wanted.from`. */
+  async #readSeries(machine: StripeMachine, series: Series, wanted: PageRequest): Promise<Page> {
+    const { kv, access, archives, packs } = this.#context
+    const [pack, ...later] = await new PackList(kv, machine).after(series.id, Math.max(wanted.from, series.progress.start), 1 + PACKS_AHEAD)
+    if (pack === undefined || pack.from >= wanted.to) return { batches: [], next: wanted.to }
+    const within = { ...wanted, from: Math.max(wanted.from, pack.from), to: Math.min(wanted.to, pack.to) }
+    const reading = access.read(machine.log, series, pack, (placed) => packs.read(placed, within))
+    const store = archives.get(series.archive)?.store
+    const neededTo = localFrom(machine, [series])
+    if (store !== undefined) for (const next of later) if (next.from < neededTo) packs.expect({ store, pack: next }, wanted.filters)
+    const page = await reading
+    return page.next < pack.to ? page : { batches: page.batches, next: Math.min(wanted.to, later[0]?.from ?? wanted.to) }
+  }
+
+  /** The messages that a series has at these positions. */
+  async #fetchPacked(machine: StripeMachine, series: Series, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
+    const { kv, access, packs } = this.#context
+    const list = new PackList(kv, machine)
+    const batches: RecordBatch[] = []
+    for (let left = positions.filter((position) => position >= series.progress.start); left[0] !== undefined; ) {
+      const [pack] = await list.after(series.id, left[0], 1)
+      if (pack === undefined) break
+      const within = left.filter((position) => position >= pack.from && position < pack.to)
+      left = left.filter((position) => position >= pack.to)
+      if (within.length === 0) continue
+      for (const batch of await access.read(machine.log, series, pack, (placed) => packs.fetch(placed, within)))
+        batches.push(...(batch.hasPacked ? this.#unpacker.pick(machine.log, batch, new Set(within)) : [batch]))
+    }
+    return batches
+  }
+
+  /** Records of removed topics, and those past the age of their topic, stay in their pack until all of it goes. */
+  #hiddenIn({ archive }: StripeMachine): LeftOut {
+    const plan = this.#context.plan()
+    const nowMs = this.#context.clock.realtime()
+    return ({ topics, appendTimeMs }) => {
+      const ageMs = nowMs - appendTimeMs
+      const mayBeOld = ageMs > plan.shortestAgeMs
+      if (!mayBeOld && archive.hidden.size === 0) return undefined
+      const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic) ? ALL : (archive.hidden.get(topic) ?? 0)))
+      return before.some((position) => position > 0) ? before : undefined
+    }
+  }
+}
+
+const EVERYTHING = new FilterSet('all')
+
+const isArchived = (machine: StripeMachine, filters: FilterSet, from: Position): boolean =>
+  from < localFrom(machine, seriesFor(machine, filters, from))
+
+/** What retention has removed of matching topics that have no archive, as far as that is known. */
+function removedOfOthers({ stored, archive }: StripeMachine, filters: FilterSet, from: Position, to: Position): number {
+  const others = { matches: (topic: string) => filters.matches(topic) && !archive.takes(topic) }
+  return must(stored, 'a log with archives is stored').removed.count(others, from, to)
+}
+
+/** What a reader that comes from `from` has missed before `first`. Of packs that have expired, no more is known than their positions. */
+function lossBefore(
+  machine: StripeMachine,
+  filters: FilterSet,
+  all: readonly Series[],
+  from: Position,
+  first: Position,
+): Pick<ReadResult, 'from' | 'lost'> {
+  const hasExpired = all.some((series) => series.progress.start > Math.max(from, series.from))
+  return hasExpired ? { from: first } : machine.catchUp.lossBefore(filters, from, first)
+}
+
+function positionsIn(batches: readonly RecordBatch[]): ReadonlySet<Position> {
+  const positions = new Set<Position>()
+  const cursor = new RecordCursor()
+  for (const batch of batches) {
+    cursor.reset(batch)
+    while (cursor.next()) positions.add(cursor.position)
+  }
+  return positions
+}

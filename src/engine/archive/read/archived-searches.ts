@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// Carries searches of a log on into its archives. Each is given what the search of the local records has found.
+import { must } from '#base/assert'
+import type { Position } from '#contract/client/engine-client'
+import { RecordCursor } from '#contract/record/record-batch'
+import type { Pack } from '../../log/archived/pack.ts'
+import { PackList } from '../../log/archived/pack-list.ts'
+import type { Series } from '../../log/archived/series.ts'
+import { FilterSet } from '../../log/filter-set.ts'
+import { lastOfReads, type Range } from '../../log/search/last-match.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import { type ArchivedReads, localFrom, seriesFor } from './archived-reads.ts'
+
+const EVERYTHING = new FilterSet('all')
+const READ_BYTES = 1024 * 1024
+const NEWEST = Number.POSITIVE_INFINITY
+
+export class ArchivedSearches {
+  readonly #context: ArchiveContext
+  readonly #reads: ArchivedReads
+
+  constructor(context: ArchiveContext, reads: ArchivedReads) {
+    this.#context = context
+    this.#reads = reads
+  }
+
+  /** As `EngineClient.positionAt`. */
+  async positionAt(machine: StripeMachine, timeMs: number, local: Position): Promise<Position> {
+    const all = seriesFor(machine, EVERYTHING, 0)
+    const to = localFrom(machine, all)
+    if (all.length === 0 || local > to) return local
+    return await machine.replacement.read(async () => {
+      // The local search ends at the beginning of a stretch that has left the disk, however old its records are.
+      const [chunk] = await must(machine.stored, 'a log with archives is stored').log.chunks(local, to, 1)
+      const found = await Promise.all(all.map((series) => this.#positionIn(machine, series, timeMs, to)))
+      return Math.min(chunk?.base ?? to, ...found)
+    })
+  }
+
+  /** Position after the last record of the range whose topic matches. */
+  async lastMatch(machine: StripeMachine, filter: string, range: Range, local: Position | undefined): Promise<Position | undefined> {
+    const from = Math.max(range.from, machine.oldest, local ?? 0)
+    const to = Math.min(range.to, localFrom(machine, seriesFor(machine, new FilterSet([filter]), from)))
+    const read = (at: Position, bytesMax: number, recordsMax: number) =>
+      this.#reads.read(machine, { filters: [filter], from: at, bytesMax, recordsMax, asStored: true })
+    return (await lastOfReads(read, { from, to })) ?? local
+  }
+
+  /** As `PartitionClient.packedAt`. `local` searches the records on the disk. */
+  async packedAt(
+    machine: StripeMachine,
+    timeMs: number,
+    local: (timeMs: number) => Promise<Position | undefined>,
+  ): Promise<Position | undefined> {
+    let wantedMs = timeMs
+    if (timeMs === NEWEST) {
+      wantedMs = -1
+      for await (const { pack } of this.#packsGone(machine)) wantedMs = Math.max(wantedMs, pack.newestPackedMs ?? -1)
+      if (wantedMs < 0 || (await local(wantedMs + 1)) !== undefined) return await local(NEWEST)
+    }
+    for await (const { series, pack } of this.#packsGone(machine)) {
+      const found = (pack.newestPackedMs ?? -1) < wantedMs ? undefined : await this.#packedIn(machine, series, pack, wantedMs)
+      if (found !== undefined) return Math.max(found, machine.oldest)
+    }
+    return await local(timeMs)
+  }
+
+  async #positionIn(machine: StripeMachine, series: Series, timeMs: number, to: Position): Promise<Position> {
+    const { kv, access, packs } = this.#context
+    const pack = await new PackList(kv, machine).since(series.id, timeMs, series.progress.start, to)
+    if (pack === undefined) return to
+    if (pack.oldestMs >= timeMs || pack.from >= to) return pack.from
+    return await access.read(machine.log, series, pack, (placed) => packs.positionAt(placed, timeMs))
+  }
+
+  /** Of a log of one topic, whose series follow each other: the packs with records that have left the disk. */
+  async *#packsGone(machine: StripeMachine): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
+    const list = new PackList(this.#context.kv, machine)
+    for (const series of seriesFor(machine, EVERYTHING, machine.oldest))
+      for await (const pack of list.each(series.id, Math.max(machine.oldest, series.progress.start))) {
+        if (pack.from >= localFrom(machine, [series])) break
+        yield { series, pack }
+      }
+  }
+
+  /** The first packed record of a pack that has a message of that time or later. */
+  async #packedIn(machine: StripeMachine, series: Series, pack: Pack, timeMs: number): Promise<Position | undefined> {
+    const { access, packs } = this.#context
+    const cursor = new RecordCursor()
+    for (let from = Math.max(pack.from, machine.oldest); from < pack.to; ) {
+      const wanted = { filters: EVERYTHING, from, to: pack.to, bytesMax: READ_BYTES, recordsMax: Number.POSITIVE_INFINITY }
+      const { batches, next } = await access.read(machine.log, series, pack, (placed) => packs.read(placed, wanted))
+      for (const batch of batches) {
+        cursor.reset(batch)
+        while (cursor.next()) if ((cursor.packed?.newestMs ?? -1) >= timeMs) return cursor.position
+      }
+      from = next
+    }
+    return undefined
+  }
+}

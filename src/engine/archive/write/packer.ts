@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+// Makes one pack: reads its records, puts it into the archive, and then proposes it to the group of its log. Until that has accepted it, the object counts for nothing.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Position } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { Pack } from '../../log/archived/pack.ts'
+import type { Series } from '../../log/archived/series.ts'
+import { FilterSet } from '../../log/filter-set.ts'
+import { firstRecordOf } from '../../log/record-selection.ts'
+import type { Range } from '../../log/search/last-match.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import { type LeftOut, mergeRecords } from '../merge-records.ts'
+import { writePack } from '../pack/pack-writer.ts'
+import { formatPackName } from '../pack-name.ts'
+import { packedBefore } from './backlog.ts'
+import type { Sweeper } from './sweeper.ts'
+
+const READ_BYTES = 256 * 1024
+const STAMP_BYTES = 6
+const RETRY_MS_FIRST = 500
+const RETRY_MS_MAX = 15_000
+/** While it waits to try again, it is asked so often whether the pack is still wanted. */
+const STEP_MS = 250
+
+export class Packer {
+  readonly #context: ArchiveContext
+  readonly #sweeper: Sweeper
+  /** Since the start, of the packs that were accepted. */
+  readonly written = { packs: 0, bytes: 0 }
+
+  constructor(context: ArchiveContext, sweeper: Sweeper) {
+    this.#context = context
+    this.#sweeper = sweeper
+  }
+
+  /**
+   * Packs about `bytesMax` of what a series takes in a range; it takes nothing between its end and there. Goes on as long as the archive fails. Resolves with whether the
+   * series has grown. Rejects when the local records can't be read, or the group can't be asked.
+   */
+  async pack(stripe: Stripe, series: Series, range: Range, bytesMax: number): Promise<boolean> {
+    const { clock, random, probe, owner, isStopping } = this.#context
+    const { machine } = stripe
+    const { end: from, packedTo } = series.progress
+    const isWanted = (): boolean => stripe.leading && !isStopping() && series.progress.isOpen && series.progress.end === from
+    const { batches, to } = await machine.replacement.read(() => gather(machine, series, range, bytesMax, isWanted))
+    if (!isWanted()) return false
+    const extension = { kind: 'extend', series: series.id, from, to } as const
+    if (batches[0] === undefined) return await stripe.changeArchive(extension)
+    const place = { log: machine.log, series: series.id, from: firstRecordOf(batches[0]).position, to }
+    const name = formatPackName({ ...place, owner: await owner(), stamp: random.bytes(STAMP_BYTES).toString('hex') })
+    const { parts, facts } = await writePack(clock, { ...place, selection: series.selection.rules, after: packedTo }, batches.splice(0))
+    const pack: Pack = { name, from: place.from, to, ...facts }
+    let isAccepted = false
+    try {
+      isAccepted = (await this.#put(series.archive, name, parts, isWanted)) && (await stripe.changeArchive({ ...extension, pack }))
+    } finally {
+      if (!isAccepted) this.#sweeper.suspect(series.archive, name)
+    }
+    probe.reached(isAccepted ? 'engine.archive.packed' : 'engine.archive.pack-abandoned')
+    this.written.packs += Number(isAccepted)
+    this.written.bytes += isAccepted ? pack.bytes : 0
+    return isAccepted
+  }
+
+  /** The same bytes under the same name until they are there, so that lost answers leave one object. False when the pack is not wanted any more. */
+  async #put(archive: string, name: string, parts: readonly Buffer[], isWanted: () => boolean): Promise<boolean> {
+    const { access, clock, random } = this.#context
+    for (let waitMs = RETRY_MS_FIRST; isWanted(); waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
+      try {
+        await access.use(archive, 'writing', ({ store }) => store.put(name, parts))
+        return true
+      } catch (error) {
+        if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
+      }
+      for (let leftMs = random.range(waitMs / 2, waitMs); leftMs > 0 && isWanted(); leftMs -= STEP_MS)
+        await new Promise<void>((resolve) => clock.after(STEP_MS, resolve))
+    }
+    return false
+  }
+}
+
+/** The records for a pack, and the position up to which they are all there are. */
+async function gather(
+  machine: StripeMachine,
+  series: Series,
+  { from: begin, to: end }: Range,
+  bytesMax: number,
+  isWanted: () => boolean,
+): Promise<{ readonly batches: RecordBatch[]; readonly to: Position }> {
+  const filters = new FilterSet(series.selection.filters)
+  const leftOut: LeftOut = ({ topics, basePosition }) => {
+    const before = topics.map((topic) => packedBefore(machine, series, topic))
+    return before.some((position) => position > basePosition) ? before : undefined
+  }
+  const batches: RecordBatch[] = []
+  let to = begin
+  for (let bytes = 0; to < end && bytes < bytesMax && isWanted(); ) {
+    const page = await machine.catchUp.readMatching(filters, to, Math.min(READ_BYTES, bytesMax - bytes))
+    const next = Math.min(page.next, end)
+    const isSifted = page.next > end || page.batches.some((batch) => leftOut(batch))
+    const taken = isSifted ? mergeRecords([page.batches], next, leftOut).batches : page.batches
+    for (const batch of taken) bytes += batch.bytes.length
+    batches.push(...taken)
+    to = next
+  }
+  return { batches, to }
+}

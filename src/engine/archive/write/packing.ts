@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides when the logs that this node leads get their next pack. Each archive is written to on its own, so one that hangs holds up no other.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { Archive } from '#contract/client/pack-store'
+import type { Series } from '../../log/archived/series.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import { Backlog } from './backlog.ts'
+import type { Packer } from './packer.ts'
+
+/** Packs that are made for one archive at a time. Each is in memory twice. */
+const PACKS_AT_ONCE = 2
+/** A short `keep_local` shortens the time that records wait for their pack, but not below this. */
+const AGE_MS_MIN = 5_000
+/** A series that takes nothing of what its log gets follows it in steps, since each is an entry. */
+const FOLLOW_MS = 10_000
+
+/** An open series of a log that is led here. */
+interface Work {
+  readonly stripe: Stripe
+  readonly series: Series
+  backlog: Backlog
+  /** Of the log, when the backlog was begun. */
+  replacements: number
+  /** Monotonic. */
+  extendedAtMs: number
+  /** It is being surveyed, waits for its turn, or is being packed. */
+  isBusy: boolean
+  /** What is before it is packed without waiting for more. */
+  urgentTo: Position
+}
+
+export class Packing {
+  readonly #context: ArchiveContext
+  readonly #packer: Packer
+  readonly #onDamage: (log: LogId, position: Position) => void
+  readonly #works = new Map<Series, Work>()
+  /** By archive: how many packs are being made, and who is next. */
+  readonly #lines = new Map<string, { running: number; readonly waiting: (() => void)[] }>()
+  readonly #underWay = new Set<Promise<void>>()
+
+  /** `onDamage`: local records from there on could not be read. */
+  constructor(context: ArchiveContext, packer: Packer, onDamage: (log: LogId, position: Position) => void) {
+    this.#context = context
+    this.#packer = packer
+    this.#onDamage = onDamage
+  }
+
+  /** Append time of the oldest record that waits for a pack of the series; undefined when none does, or the log is led elsewhere. */
+  waitingSinceMs(series: Series): number | undefined {
+    return this.#works.get(series)?.backlog.first?.timeMs
+  }
+
+  /** What a log has before `to` is packed without waiting for more, if it is led here. */
+  urge(stripe: Stripe, to: Position): void {
+    for (const series of stripe.leading ? stripe.machine.archive.series : []) {
+      if (!series.progress.isOpen) continue
+      const work = this.#workOf(stripe, series)
+      work.urgentTo = Math.max(work.urgentTo, to)
+    }
+  }
+
+  /** Begins what is due, and does not wait for it. */
+  look(): void {
+    const current = new Set<Series>()
+    for (const stripe of this.#context.logs.all) {
+      if (!stripe.leading) continue
+      for (const series of stripe.machine.archive.series) {
+        if (!series.progress.isOpen) continue
+        current.add(series)
+        const work = this.#workOf(stripe, series)
+        if (!work.isBusy && series.progress.end < stripe.machine.tail.storedEnd) this.#begin(work)
+      }
+    }
+    for (const [series, { isBusy }] of this.#works) if (!isBusy && !current.has(series)) this.#works.delete(series)
+  }
+
+  /** For a node that stops. */
+  async ended(): Promise<void> {
+    await Promise.all(this.#underWay)
+  }
+
+  #workOf(stripe: Stripe, series: Series): Work {
+    const { machine } = stripe
+    const work = this.#works.get(series) ?? {
+      stripe,
+      series,
+      backlog: new Backlog(machine, series),
+      replacements: machine.replacement.count,
+      extendedAtMs: this.#context.clock.monotonic(),
+      isBusy: false,
+      urgentTo: 0,
+    }
+    this.#works.set(series, work)
+    return work
+  }
+
+  #begin(work: Work): void {
+    work.isBusy = true
+    const underWay = this.#catchUp(work)
+      .catch((error: unknown) => this.#failed(work, error))
+      .finally(() => {
+        work.isBusy = false
+        this.#underWay.delete(underWay)
+      })
+    this.#underWay.add(underWay)
+  }
+
+  /** The next look tries again. */
+  #failed({ stripe, series, backlog }: Work, error: unknown): void {
+    const { log, isAbandoned } = stripe.machine
+    if (isAbandoned) return
+    if (!isPlatformError(error)) throw error
+    if (error.code === ERROR_CODES.dataDamaged) this.#onDamage(log, backlog.first?.position ?? backlog.to)
+    this.#context.logger.log('debug', 'no pack is made for now', { log, archive: series.archive, reason: error.message })
+  }
+
+  async #catchUp(work: Work): Promise<void> {
+    const { archives, clock, isStopping } = this.#context
+    const { stripe, series } = work
+    const { machine } = stripe
+    const stopped = (): boolean => isStopping() || !stripe.leading || machine.isAbandoned || !series.progress.isOpen
+    for (let archive = archives.get(series.archive); archive !== undefined && !stopped(); archive = archives.get(series.archive)) {
+      if (work.backlog.from !== series.progress.end || work.replacements !== machine.replacement.count)
+        work.backlog = new Backlog(machine, series)
+      work.replacements = machine.replacement.count
+      await work.backlog.update(archive.packBytes, stopped)
+      if (stopped() || work.replacements !== machine.replacement.count || !(await this.#extend(work, archive))) return
+      work.extendedAtMs = clock.monotonic()
+    }
+  }
+
+  /** Whether the series has grown. */
+  async #extend(work: Work, archive: Archive): Promise<boolean> {
+    const { clock, plan } = this.#context
+    const { stripe, series, backlog } = work
+    const { from, first, to } = backlog
+    const isUrgent = from < work.urgentTo
+    // What the series does not take goes on its way first: that needs no archive.
+    const clearTo = first?.position ?? to
+    const isFar = isUrgent || backlog.lookedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= FOLLOW_MS
+    if (clearTo > from && isFar) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
+    if (first === undefined) return false
+    const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, plan().shortestLocalAgeMs(archive.name)))
+    if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < ageMsMax) return false
+    return await this.#inTurn(archive.name, async () =>
+      series.progress.end === from ? await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes) : true,
+    )
+  }
+
+  async #inTurn<Result>(archive: string, work: () => Promise<Result>): Promise<Result> {
+    const line = this.#lines.get(archive) ?? { running: 0, waiting: [] }
+    this.#lines.set(archive, line)
+    if (line.running < PACKS_AT_ONCE) line.running++
+    else await new Promise<void>((resolve) => line.waiting.push(resolve))
+    try {
+      return await work()
+    } finally {
+      const next = line.waiting.shift()
+      if (next === undefined) line.running--
+      else next()
+    }
+  }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+// Makes the series of the logs follow the settings: the leader of a log opens and closes them, and drops the packs that have expired.
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { Pack } from '../../log/archived/pack.ts'
+import { PackList } from '../../log/archived/pack-list.ts'
+import type { Selection } from '../../log/archived/selection.ts'
+import type { Series } from '../../log/archived/series.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import type { ArchivePlan } from '../archive-plan.ts'
+import type { Sweeper } from './sweeper.ts'
+
+/** Packs that one entry drops. */
+const DROPPED_MAX = 256
+const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
+
+/** What is known of a series without asking the store. */
+interface Expiry {
+  readonly plan: ArchivePlan
+  readonly revision: number
+  readonly ageMs: number
+  readonly oldest: Pack
+}
+
+export class SeriesKeeper {
+  readonly #context: ArchiveContext
+  readonly #sweeper: Sweeper
+  readonly #isCompacted: (log: LogId) => boolean | undefined
+  readonly #selections = new WeakMap<Stripe, { readonly plan: ArchivePlan; readonly selections: ReadonlyMap<string, Selection> }>()
+  readonly #expiries = new WeakMap<Series, Expiry>()
+
+  /** `isCompacted`: packs never change, so they can't follow such a log. While it is undefined, the series of the log stay as they are. */
+  constructor(context: ArchiveContext, sweeper: Sweeper, isCompacted: (log: LogId) => boolean | undefined) {
+    this.#context = context
+    this.#sweeper = sweeper
+    this.#isCompacted = isCompacted
+  }
+
+  /** Tells a replica which archives its records are kept for, and returns what each of them is to get. */
+  hold(stripe: Stripe): ReadonlyMap<string, Selection> {
+    const { log, stored, archive } = stripe.machine
+    const selections = stored === undefined || this.#isCompacted(log) !== false ? NO_SELECTIONS : this.#selectionsOf(stripe)
+    archive.wanted = [...selections.keys()]
+    return selections
+  }
+
+  /** Of a log that is led here. */
+  async follow(stripe: Stripe): Promise<void> {
+    const { machine } = stripe
+    const table = machine.archive
+    if (this.#isCompacted(machine.log) === undefined) return
+    const selections = this.hold(stripe)
+    const unwanted = table.series.filter(({ archive, progress }) => progress.isOpen && !selections.has(archive))
+    for (const { id } of unwanted) await stripe.changeArchive({ kind: 'close', series: id })
+    for (const [archive, selection] of selections) {
+      if (table.openSeries(archive)?.selection.equals(selection) === true) continue
+      const definition = { archive, rules: selection.rules, from: machine.start }
+      await stripe.changeArchive({ kind: 'open', series: table.nextSeries, definition })
+    }
+    for (const series of table.series) if (series.progress.packs > 0) await this.#expire(stripe, series)
+  }
+
+  /** Drops a pack that can't be read. Any replica may be asked. False when the series does not list it. */
+  async giveUp(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
+    const series = stripe.machine.archive.get(id)
+    if (series === undefined) return false
+    const { revision } = series.progress
+    const list = new PackList(this.#context.kv, stripe.machine)
+    await list.upToDate()
+    const [listed] = await list.after(id, pack.to - 1, 1)
+    return listed?.name === pack.name && (await this.#drop(stripe, series, revision, [pack], 0))
+  }
+
+  /** Takes packs off the list of their series. Their objects go later. */
+  async #drop(stripe: Stripe, series: Series, revision: number, packs: readonly Pack[], start: Position): Promise<boolean> {
+    const dropped = packs.map(({ to, bytes, records }) => ({ to, bytes, records }))
+    if (!(await stripe.changeArchive({ kind: 'drop', series: series.id, revision, start, packs: dropped }))) return false
+    for (const { name } of packs) this.#sweeper.suspect(series.archive, name)
+    return true
+  }
+
+  #selectionsOf(stripe: Stripe): ReadonlyMap<string, Selection> {
+    const plan = this.#context.plan()
+    let known = this.#selections.get(stripe)
+    if (known?.plan !== plan) {
+      known = { plan, selections: plan.selections(this.#context.logs.describe(stripe.machine.log)?.topic) }
+      this.#selections.set(stripe, known)
+    }
+    return known.selections
+  }
+
+  async #expire(stripe: Stripe, series: Series): Promise<void> {
+    const { kv, clock, probe } = this.#context
+    const { machine } = stripe
+    const plan = this.#context.plan()
+    const { revision, start } = series.progress
+    const known = this.#expiries.get(series)
+    const ageMs = known?.plan === plan ? known.ageMs : plan.longestAgeMs(series.selection, series.archive)
+    const isExpired = ({ to, newestMs }: Pack): boolean => to <= machine.trim.position || newestMs < clock.realtime() - ageMs
+    if (known?.plan === plan && known.revision === revision && !isExpired(known.oldest)) return
+    const list = new PackList(kv, machine)
+    await list.upToDate()
+    const packs = await list.after(series.id, start, DROPPED_MAX)
+    if (packs[0] !== undefined) this.#expiries.set(series, { plan, revision, ageMs, oldest: packs[0] })
+    const kept = packs.findIndex((pack) => !isExpired(pack))
+    const expired = kept < 0 ? packs : packs.slice(0, kept)
+    const last = expired.at(-1)
+    if (last !== undefined && (await this.#drop(stripe, series, revision, expired, last.to))) probe.reached('engine.archive.expired')
+  }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Deletes objects that no log lists: expired packs, packs of a leader that came second, and those of logs that are gone. No clock decides that: an object is an orphan when its
+// series has passed it without it, since from then on the group would not accept it. Time only protects readers that are in the middle of an expired pack.
+import type { LogId } from '#contract/client/engine-client'
+import type { Archive } from '#contract/client/pack-store'
+import { PackList } from '../../log/archived/pack-list.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import { type PackName, packsOf, parsePackName } from '../pack-name.ts'
+
+/** Names that wait for each archive. The next listing finds what does not fit. */
+const SUSPECTS_MAX = 100_000
+const DELETED_AT_ONCE = 256
+/** An archive is listed once in so many times `delete_after`: daily by default. */
+const LISTING_FACTOR = 96
+/** Whoever leads this log lists the archives for all. */
+const LISTING_LOG: LogId = 0
+
+/** 'open': its series may still take it. */
+type Verdict = 'listed' | 'open' | 'orphan'
+
+export class Sweeper {
+  readonly #context: ArchiveContext
+  readonly #goneLogs: () => Promise<(log: LogId) => boolean>
+  /** By archive: names, with the monotonic time since which they are suspected, the oldest first. */
+  readonly #suspects = new Map<string, Map<string, number>>()
+  /** By archive, monotonic. */
+  readonly #listingDueMs = new Map<string, number>()
+  /** Objects deleted since the start. */
+  deleted = 0
+
+  /** `goneLogs`: asks the catalogue which logs were removed. */
+  constructor(context: ArchiveContext, goneLogs: () => Promise<(log: LogId) => boolean>) {
+    this.#context = context
+    this.#goneLogs = goneLogs
+  }
+
+  /** The object is deleted after `delete_after`, if it is an orphan then. */
+  suspect(archive: string, name: string): void {
+    const suspects = this.#suspects.get(archive) ?? new Map<string, number>()
+    this.#suspects.set(archive, suspects)
+    if (suspects.size < SUSPECTS_MAX && !suspects.has(name)) suspects.set(name, this.#context.clock.monotonic())
+  }
+
+  /** A log was removed: its packs are found by the next listing, which comes soon. */
+  listSoon(): void {
+    this.#listingDueMs.clear()
+  }
+
+  /** Does what is due in one archive. One call at a time for each. */
+  async run(archive: Archive): Promise<void> {
+    const { clock, logs } = this.#context
+    await this.#deleteDue(archive)
+    const dueMs = this.#listingDueMs.get(archive.name) ?? clock.monotonic() + archive.deleteAfterMs
+    this.#listingDueMs.set(archive.name, dueMs)
+    if (logs.get(LISTING_LOG)?.leading !== true || clock.monotonic() < dueMs) return
+    this.#listingDueMs.set(archive.name, clock.monotonic() + archive.deleteAfterMs)
+    await this.#list(archive)
+    if (this.#listingDueMs.has(archive.name))
+      this.#listingDueMs.set(archive.name, clock.monotonic() + LISTING_FACTOR * archive.deleteAfterMs)
+  }
+
+  async #list({ name: archive }: Archive): Promise<void> {
+    const { access, owner, isStopping } = this.#context
+    const prefix = packsOf(await owner())
+    const isGone = await this.#goneLogs()
+    for (let after: string | undefined; !isStopping(); ) {
+      const objects = await access.use(archive, 'deleting', ({ store }) => store.list(prefix, after))
+      if (objects.length === 0) return
+      for (const { name } of objects) if ((await this.#judge(name, isGone)) !== 'listed') this.suspect(archive, name)
+      after = objects.at(-1)?.name
+    }
+  }
+
+  async #deleteDue({ name: archive, deleteAfterMs }: Archive): Promise<void> {
+    const { access, clock, probe, isStopping } = this.#context
+    const suspects = this.#suspects.get(archive)
+    while (suspects !== undefined && !isStopping()) {
+      const due: string[] = []
+      for (const [name, sinceMs] of suspects) {
+        if (due.length === DELETED_AT_ONCE || clock.monotonic() - sinceMs < deleteAfterMs) break
+        due.push(name)
+      }
+      if (due.length === 0) return
+      const isGone = await this.#goneLogs()
+      const verdicts: Verdict[] = []
+      for (const name of due) verdicts.push(await this.#judge(name, isGone))
+      const orphans = due.filter((_, at) => verdicts[at] === 'orphan')
+      if (orphans.length > 0) {
+        await access.use(archive, 'deleting', ({ store }) => store.remove(orphans))
+        probe.reached('engine.archive.swept')
+      }
+      this.deleted += orphans.length
+      for (const name of due) suspects.delete(name)
+      for (const [at, name] of due.entries()) if (verdicts[at] === 'open') this.suspect(archive, name)
+    }
+  }
+
+  /** What is not a pack of this cluster counts as listed: it is never touched. */
+  async #judge(name: string, isGone: (log: LogId) => boolean): Promise<Verdict> {
+    const parsed = parsePackName(name)
+    if (parsed === undefined || parsed.owner !== (await this.#context.owner())) return 'listed'
+    if (isGone(parsed.log)) return 'orphan'
+    const machine = this.#context.logs.get(parsed.log)?.machine
+    if (machine?.stored === undefined) return 'open'
+    const verdict = await machine.replacement.read(() => this.#judgeBy(machine, name, parsed))
+    return machine.isAbandoned ? 'open' : verdict
+  }
+
+  /** Right on any replica, however far behind: a series never moves back. */
+  async #judgeBy(machine: StripeMachine, name: string, { series: id, from, to }: PackName): Promise<Verdict> {
+    const progress = machine.archive.get(id)?.progress
+    const isPassed = progress === undefined ? id < machine.archive.nextSeries : !progress.isOpen || progress.end > from
+    if (!isPassed) return 'open'
+    const list = new PackList(this.#context.kv, machine)
+    await list.upToDate()
+    const [pack] = await list.after(id, to - 1, 1)
+    return pack?.name === name ? 'listed' : 'orphan'
+  }
+}

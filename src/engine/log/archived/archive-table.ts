@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
+import type { KvOperation, KvPair } from '#base/port/kv'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { damaged } from '../key-layout.ts'
+import { ArchiveKeys, hiddenTopicOf, PART, parseJson, partOf, putJson, seriesOf } from './archive-keys.ts'
+import { type ArchiveChange, Series, type SeriesDefinition, type SeriesProgress } from './series.ts'
+
+type Change<Kind> = Extract<ArchiveChange, { readonly kind: Kind }>
+
+interface Head {
+  readonly index: number
+  readonly nextSeries: number
+}
+
+interface Own {
+  readonly thinnedTo: Position
+  readonly confirmed: readonly (readonly [number, Position])[]
+}
+
+export class ArchiveTable {
+  readonly keys: ArchiveKeys
+  /** Archives that the settings of this node name for the log. Until each has an open series, no record goes. */
+  wanted: readonly string[] = []
+  #series: readonly Series[] = []
+  readonly #hidden = new Map<string, Position>()
+  #head: Head = { index: 0, nextSeries: 0 }
+  #thinnedTo: Position = 0
+
+  constructor(log: LogId) {
+    this.keys = new ArchiveKeys(log)
+  }
+
+  /** By id. Another array whenever one comes or goes. */
+  get series(): readonly Series[] {
+    return this.#series
+  }
+
+  get nextSeries(): number {
+    return this.#head.nextSeries
+  }
+
+  /** Of the last entry that has changed the table. */
+  get index(): number {
+    return this.#head.index
+  }
+
+  /** Removed topics, with the position before which their records are not read. */
+  get hidden(): ReadonlyMap<string, Position> {
+    return this.#hidden
+  }
+
+  /** Before it, this replica may lack records that are in an archive, although it has their neighbours. */
+  get thinnedTo(): Position {
+    return this.#thinnedTo
+  }
+
+  /** First position that packs are kept from; Infinity without packs. */
+  get start(): Position {
+    let start = Number.POSITIVE_INFINITY
+    for (const { progress } of this.#series) if (progress.packs > 0) start = Math.min(start, progress.start)
+    return start
+  }
+
+  /** Retention and the keeper of room leave the records from here on: an archive may still have to get them. Infinity when none has. */
+  get awaitedFrom(): Position {
+    if (this.wanted.some((archive) => this.openSeries(archive) === undefined)) return 0
+    let from = Number.POSITIVE_INFINITY
+    for (const { progress, safeTo } of this.#series) if (progress.isOpen || safeTo < progress.end) from = Math.min(from, safeTo)
+    return from
+  }
+
+  get(id: number): Series | undefined {
+    return this.#series.find((series) => series.id === id)
+  }
+
+  openSeries(archive: string): Series | undefined {
+    return this.#series.find((series) => series.progress.isOpen && series.archive === archive)
+  }
+
+  /** Whether archives have the records of a topic in [from, to), which ends at or before `awaitedFrom`. */
+  has(topic: string, from: Position, to: Position): boolean {
+    for (const series of this.#series) if (series.from <= from && to <= series.safeTo && series.selection.takes(topic)) return true
+    return false
+  }
+
+  takes(topic: string): boolean {
+    for (const { selection } of this.#series) if (selection.takes(topic)) return true
+    return false
+  }
+
+  /** To be called before local copies of records up to `to` are removed; what it returns is written before their removal, or with it. */
+  thin(to: Position): KvOperation {
+    this.#thinnedTo = Math.max(this.#thinnedTo, to)
+    return this.#saveOwn()
+  }
+
+  /** Returns what is to be written. */
+  confirm(series: Series, to: Position): KvOperation {
+    series.confirmedTo = Math.max(series.confirmedTo, to)
+    return this.#saveOwn()
+  }
+
+  /** Replaces the table by the pairs of `keys.table`, in their order. Throws dataDamaged. */
+  restore(pairs: readonly KvPair[]): void {
+    const all = new Map<number, Series>()
+    this.#hidden.clear()
+    this.#head = { index: 0, nextSeries: 0 }
+    this.#thinnedTo = 0
+    for (const { key, value } of pairs) {
+      const part = partOf(key)
+      if (part === PART.head) this.#head = parseJson(value)
+      else if (part === PART.definition) all.set(seriesOf(key), new Series(seriesOf(key), parseJson<SeriesDefinition>(value)))
+      else if (part === PART.hidden) this.#hidden.set(hiddenTopicOf(key), parseJson(value))
+      else if (part === PART.own) this.#restoreOwn(parseJson(value), all)
+      else {
+        const series = all.get(seriesOf(key))
+        if (series === undefined) throw damaged(`series ${seriesOf(key)} of its archives has no definition`)
+        series.progress = parseJson(value)
+      }
+    }
+    this.#series = [...all.values()]
+  }
+
+  /** Applies the entry of this index, and adds what is to be stored to `operations`. False when it changes nothing. */
+  apply(index: number, change: ArchiveChange, operations: KvOperation[]): boolean {
+    // After a snapshot the table may be newer than the entry.
+    if (index <= this.#head.index || !this.#change(change, operations)) return false
+    this.#head = { index, nextSeries: this.#head.nextSeries + Number(change.kind === 'open') }
+    operations.push(putJson(this.keys.head, this.#head))
+    return true
+  }
+
+  #change(change: ArchiveChange, operations: KvOperation[]): boolean {
+    if (change.kind === 'open') return this.#open(change, operations)
+    if (change.kind === 'hide') return this.#hide(change, operations)
+    const series = this.get(change.series)
+    if (series === undefined) return false
+    if (change.kind === 'drop') return this.#drop(series, change, operations)
+    if (!series.progress.isOpen) return false
+    if (change.kind === 'extend') return this.#extend(series, change, operations)
+    this.#update(series, { isOpen: false }, operations)
+    return true
+  }
+
+  #open({ series: id, definition }: Change<'open'>, operations: KvOperation[]): boolean {
+    if (id !== this.#head.nextSeries) return false
+    const before = this.openSeries(definition.archive)
+    const series = new Series(id, definition)
+    this.#series = [...this.#series, series]
+    operations.push(putJson(this.keys.definition(id), definition))
+    this.#update(series, {}, operations)
+    if (before !== undefined) this.#update(before, { isOpen: false }, operations)
+    return true
+  }
+
+  /** This is the fence: of two leaders that have packed the same records, one is first. */
+  #extend(series: Series, { from, to, pack }: Change<'extend'>, operations: KvOperation[]): boolean {
+    const { end, packs, bytes, records } = series.progress
+    if (from !== end || to <= end) return false
+    const added = pack && { packedTo: pack.to, packs: packs + 1, bytes: bytes + pack.bytes, records: records + pack.records }
+    if (pack !== undefined) {
+      series.confirmedTo = series.safeTo
+      operations.push(putJson(this.keys.pack(series.id, pack.to), pack))
+    }
+    this.#update(series, { end: to, ...added }, operations)
+    return true
+  }
+
+  #drop(series: Series, change: Change<'drop'>, operations: KvOperation[]): boolean {
+    let { packs, bytes, records, revision, start } = series.progress
+    if (change.revision !== revision) return false
+    for (const pack of change.packs) {
+      operations.push({ key: this.keys.pack(series.id, pack.to), value: undefined })
+      packs--
+      bytes -= pack.bytes
+      records -= pack.records
+    }
+    this.#update(series, { packs, bytes, records, revision: revision + 1, start: Math.max(start, change.start) }, operations)
+    this.#forgetHidden(operations)
+    return true
+  }
+
+  #hide({ topic, before }: Change<'hide'>, operations: KvOperation[]): boolean {
+    if (before <= (this.#hidden.get(topic) ?? 0)) return false
+    this.#hidden.set(topic, before)
+    operations.push(putJson(this.keys.hidden(topic), before))
+    return true
+  }
+
+  #forgetHidden(operations: KvOperation[]): void {
+    const start = Math.min(...this.#series.map(({ progress }) => progress.start))
+    for (const [topic, before] of this.#hidden) {
+      if (before > start) continue
+      this.#hidden.delete(topic)
+      operations.push({ key: this.keys.hidden(topic), value: undefined })
+    }
+  }
+
+  /** A series that is closed and has no pack is forgotten. */
+  #update(series: Series, changed: Partial<SeriesProgress>, operations: KvOperation[]): void {
+    const { id } = series
+    series.progress = { ...series.progress, ...changed }
+    if (series.progress.isOpen || series.progress.packs > 0) {
+      operations.push(putJson(this.keys.progress(id), series.progress))
+      return
+    }
+    this.#series = this.#series.filter((other) => other !== series)
+    operations.push({ key: this.keys.definition(id), value: undefined }, { key: this.keys.progress(id), value: undefined })
+  }
+
+  #saveOwn(): KvOperation {
+    const own: Own = { thinnedTo: this.#thinnedTo, confirmed: this.#series.map(({ id, confirmedTo }) => [id, confirmedTo]) }
+    return putJson(this.keys.own, own)
+  }
+
+  #restoreOwn({ thinnedTo, confirmed }: Own, all: ReadonlyMap<number, Series>): void {
+    this.#thinnedTo = thinnedTo
+    for (const [id, to] of confirmed) {
+      const series = all.get(id)
+      if (series !== undefined) series.confirmedTo = to
+    }
+  }
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which topics of a log go into one archive.
+import { FilterList } from '#base/filter-list'
+import { type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
+import { matches } from '#base/topic-filter'
+import type { FilterSet } from '../filter-set.ts'
+
+/** Up to so many rules are tried one after the other, which is quicker than an index. */
+const FEW_RULES = 8
+
+/** The first rule whose filter matches a topic decides; a topic that none matches is not taken. */
+export interface SelectionRule {
+  readonly filter: string
+  readonly isTaken: boolean
+}
+
+export class Selection {
+  readonly rules: readonly SelectionRule[]
+  /** Of the rules that take topics. */
+  readonly filters: readonly string[]
+  readonly #levels: readonly FilterLevels[]
+  readonly #list: FilterList<SelectionRule>
+  readonly #text: string
+
+  constructor(rules: readonly SelectionRule[]) {
+    this.rules = rules
+    this.filters = rules.filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
+    this.#levels = this.filters.map(filterLevels)
+    this.#list = new FilterList(rules)
+    this.#text = rules.map(({ filter, isTaken }) => `${Number(isTaken)}${filter}`).join('\0')
+  }
+
+  takes(topic: string): boolean {
+    if (this.rules.length > FEW_RULES) return this.#list.first(topic)?.isTaken === true
+    for (const { filter, isTaken } of this.rules) if (matches(filter, topic)) return isTaken
+    return false
+  }
+
+  /** False when certainly no topic that is taken matches. */
+  mayMatch(filters: FilterSet): boolean {
+    if (filters.all) return true
+    for (const topic of filters.exact) if (this.takes(topic)) return true
+    return filters.wildcards.map(filterLevels).some((wanted) => this.#levels.some((taken) => overlaps(wanted, taken)))
+  }
+
+  equals(other: Selection): boolean {
+    return this.#text === other.#text
+  }
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts together what an engine does with archives.
+import type { LogId, Position, StorageType } from '#contract/client/engine-client'
+import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import type { Unpacker } from '../log/unpacker.ts'
+import type { EngineMeta } from './engine-options.ts'
+import type { LogTable } from './log-table.ts'
+import type { PartitionCare } from './partition/partition-care.ts'
+
+export interface ArchivingParts {
+  readonly table: LogTable
+  readonly meta: EngineMeta
+  readonly partitions: PartitionCare
+  readonly unpacker: Unpacker
+  readonly metricsOf: (storage: StorageType) => StripeMetrics
+  readonly onDamage: (log: LogId, position: Position) => void
+}
+
+export function createArchiving(ports: ArchivingPorts, options: ArchiveOptions, parts: ArchivingParts): Archiving {
+  const { table, meta, partitions, unpacker, metricsOf, onDamage } = parts
+  return new Archiving({ ...ports, logger: ports.logger.scope('archive') }, options, {
+    logs: table,
+    unpacker,
+    onDamage,
+    metricsOf: ({ storage }) => metricsOf(storage),
+    isCompacted: (log) => {
+      if (table.describe(log)?.partition === undefined) return false
+      const keeping = partitions.keepingOf(log)
+      return keeping && keeping.compaction !== undefined
+    },
+    goneLogs: async () => {
+      const { logs, nextId } = await meta.logs()
+      const known = new Set(logs.map(({ id }) => id))
+      return (log) => log >= table.firstIndependent && log < nextId && !known.has(log)
+    },
+  })
+}
