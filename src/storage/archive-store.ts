@@ -9,6 +9,7 @@ import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-s
 import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, type Place, unreachable } from './backend.ts'
 import { openBackend } from './open-backend.ts'
 import { readPlace, withoutSecrets } from './place.ts'
+import { untilAborted } from './until-aborted.ts'
 
 /** A call has the `timeout` of the table for each of so many bytes. */
 const BYTES_OF_TIMEOUT = 4 * 1024 * 1024
@@ -106,10 +107,7 @@ export class ArchiveStore implements PackStore {
       if (this.#isClosed) throw unreachable('it was closed')
       if (this.#calls.size >= CALLS_MAX) throw unreachable(`${CALLS_MAX} calls wait for it already`)
       this.#calls.add(call)
-      return await new Promise<T>((resolve, reject) => {
-        signal.addEventListener('abort', () => reject(signal.reason), { once: true })
-        this.#repeat(signal, work).then(resolve, reject)
-      })
+      return await untilAborted(signal, this.#repeat(signal, work))
     } catch (error) {
       const code = isPlatformError(error, ERROR_CODES.configInvalid) ? ERROR_CODES.configInvalid : ERROR_CODES.unreachable
       // A key may have been replaced in its file.
@@ -143,9 +141,8 @@ export class ArchiveStore implements PackStore {
     try {
       return await work(opened.backend, signal)
     } catch (error) {
-      const isLasting = isPlatformError(error, ERROR_CODES.configInvalid) || isPlatformError(error, ERROR_CODES.platformUnsupported)
       // Without a cause: what clients throw may hold the whole login.
-      throw (isLasting ? misconfigured : unreachable)(withoutSecrets(messageOf(error), place))
+      throw (isLasting(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), place))
     } finally {
       if (--opened.users === 0 && opened !== this.#opened) opened.backend.close()
     }
@@ -179,6 +176,12 @@ export class ArchiveStore implements PackStore {
     return new PlatformError(code, `archive '${name}': ${reason}`, { detail: { archive: name } })
   }
 }
+
+/** Besides what the backend says: a missing package, and a certificate that nobody trusts. Clients give that codes of their own, but keep the words of OpenSSL. */
+const isLasting = (error: unknown): boolean =>
+  isPlatformError(error)
+    ? [ERROR_CODES.configInvalid, ERROR_CODES.platformUnsupported].includes(error.code)
+    : /certificate/i.test(messageOf(error))
 
 /** All that a backend is opened with. */
 const whereIs = (place: Place): readonly unknown[] => [place.type, place.authority, ...PLACE_KEYS.map((key) => place[key])]

@@ -40,6 +40,9 @@ export interface BackendGround extends ArchivePorts {
 /** Objects of one answer to `list`. */
 export const PAGE_OBJECTS = 1000
 
+/** Sorts behind every character of a name. */
+export const BEYOND_NAMES = '~'
+
 /** Whether it can be the name of an object. Others may keep files in the same place. */
 export const isObjectName = (name: string): boolean =>
   name.length <= 255 && name.split('/').every((part) => /^(?!\.\.?$)[a-z0-9._-]+$/.test(part))

@@ -3,6 +3,7 @@
 import { type ArchiveRow, expectedOfUrl } from '#base/config/archive-check'
 import { ARCHIVE_DEFAULTS } from '#base/config/archive-schema'
 import { messageOf } from '#base/error'
+import { percentDecoded } from '#base/percent-decoded'
 import { fillSecrets, SECRETS_DIRECTORY, shownUrl } from '#base/secret-reference'
 import { type ArchivePorts, misconfigured, type Place } from './backend.ts'
 
@@ -22,7 +23,7 @@ export async function readPlace({ environment = {}, files }: ArchivePorts, dataP
     const text = row[key]
     if (text !== undefined) filled[key] = await fillSecrets(text, secretOf)
   }
-  const expected = filled.url === undefined ? undefined : expectedOfUrl(row.type, filled.url)
+  const expected = filled.url === undefined ? undefined : expectedOfUrl(row, filled.url)
   if (expected !== undefined) throw misconfigured(`url: expected ${expected}`)
   if (row.ca !== undefined) filled.authority = await read(row.ca)
   if (filled.authority?.includes('-----BEGIN CERTIFICATE-----') === false) throw misconfigured(`${row.ca} has no certificate in PEM`)
@@ -32,18 +33,9 @@ export async function readPlace({ environment = {}, files }: ArchivePorts, dataP
 /** Servers and their clients quote what they were given. */
 export function withoutSecrets(message: string, { url, accessKey, secretKey, sessionToken, password }: Place): string {
   const address = url === undefined ? undefined : new URL(url)
-  const inUrl = [address?.password, decoded(address?.password ?? ''), address?.searchParams.get('password')]
-  const secrets = [sessionToken, secretKey, accessKey, password, ...inUrl]
+  const inUrl = [address?.password, percentDecoded(address?.password ?? ''), address?.searchParams.get('password')]
+  const secrets = [sessionToken, secretKey, accessKey, password, encodeURIComponent(password ?? ''), ...inUrl]
   return secrets.reduce<string>((text, secret) => (secret ? text.replaceAll(secret, '…') : text), message)
-}
-
-/** A '%' that begins no escape stands for itself. */
-export function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
 }
 
 /** Where an archive is, for people. */

@@ -94,10 +94,11 @@ function checkKeys(row: ArchiveRow): readonly Conflict[] {
   ]
 }
 
-function checkPlace({ type, path, url }: ArchiveRow, dataPath: string): readonly Conflict[] {
+function checkPlace(row: ArchiveRow, dataPath: string): readonly Conflict[] {
+  const { type, path, url } = row
   if (type === 'directory') return path !== undefined && isInside(path, dataPath) ? [{ path: 'path', expected: OUTSIDE_OF_DATA }] : []
   // Secrets are read when the archive is first used.
-  const expected = url === undefined || url.search(SECRET_REFERENCE) !== -1 ? undefined : expectedOfUrl(type, url)
+  const expected = url === undefined || url.search(SECRET_REFERENCE) !== -1 ? undefined : expectedOfUrl(row, url)
   return expected === undefined ? [] : [{ path: 'url', expected }]
 }
 
@@ -112,7 +113,7 @@ export function isInside(path: string, directory: string): boolean {
 }
 
 /** Completes 'expected …' for an address that the type can't use. */
-export function expectedOfUrl(type: ArchiveType, text: string): string | undefined {
+export function expectedOfUrl({ type, ca }: ArchiveRow, text: string): string | undefined {
   const { schemes } = TYPES[type]
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (
@@ -124,6 +125,7 @@ export function expectedOfUrl(type: ArchiveType, text: string): string | undefin
   )
     return `an address that begins with ${schemes[0]}://${type === 's3' ? ' or http://' : '; a password with signs such as / ? # belongs into the key password'}`
   if (isLinkLocal(url.hostname)) return 'another host: this is an address that only this machine and its neighbours know'
+  if (ca !== undefined && ['http:', 'redis:'].includes(url.protocol)) return `${url.protocol.replace(':', 's://')} beside ca`
   if (type === 's3' && url.href !== `${url.origin}/`)
     return 'the server alone: bucket, prefix, access_key and secret_key are keys of their own'
   return type === 'mysql' && url.pathname.length <= 1

@@ -37,7 +37,63 @@ export interface OutsideDirectory {
   realPath(path: string, signal: AbortSignal): Promise<string>
 }
 
+export interface WebRequest {
+  readonly method: string
+  readonly url: URL
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: readonly Buffer[]
+  /** The rest of a longer answer is not read. */
+  readonly answerBytesMax: number
+}
+
+export interface WebAnswer {
+  readonly status: number
+  /** By name in lower case. */
+  readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
+  readonly body: Buffer
+}
+
+/** Keeps its connections for the next request. Redirects are not followed. */
+export interface WebClient {
+  /** Rejects when there is no answer, or only a part of one. */
+  send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>
+  close(): void
+}
+
+export interface DatabaseAddress {
+  /** With the login. */
+  readonly url: string
+  /** In PEM. With one, the connection is encrypted, and the server must have a certificate of it. */
+  readonly authority: string | undefined
+}
+
+/** Calls reject with what the client library throws. */
+export interface DatabaseConnection {
+  /** False once the server or the network has ended it. */
+  isOpen(): boolean
+}
+
+export type SqlValue = string | number | Buffer
+
+export interface SqlConnection extends DatabaseConnection {
+  /** Each '?' of the statement takes a value, which is sent beside it. Resolves with the rows, if it gives any. */
+  query(statement: string, values?: readonly SqlValue[]): Promise<readonly Readonly<Record<string, unknown>>[]>
+}
+
+export interface RedisConnection extends DatabaseConnection {
+  /** Commands are done in the order of the calls. Strings of the answer are buffers. */
+  send(command: readonly (string | Buffer)[]): Promise<unknown>
+}
+
+/** A connection to a database lasts until `life` is aborted. The client library is loaded for the first; without it that rejects with platformUnsupported. */
 export interface Backends {
+  postgresql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
+  mysql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
+  redis(address: DatabaseAddress, life: AbortSignal): Promise<RedisConnection>
+  /** `authority`: in PEM; undefined for those that Node.js trusts. */
+  web(authority: string | undefined): WebClient
+  /** Of any number of bytes, without holding the loop. */
+  digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer>
   /** Touches nothing yet. */
   directory(root: string): OutsideDirectory
 }

@@ -32,7 +32,12 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     {
       operands: [
         SETTINGS_NAME,
-        operand('KEY=VALUE...', 'body.settings', 'Keys of a [[topic]] table of the configuration; filter says for which topics', 'table'),
+        operand(
+          'KEY=VALUE...',
+          'body.settings',
+          'Keys of a [[topic]] table, such as archive or keep_local; filter says for which topics',
+          'table',
+        ),
       ],
       options: [option('order NUMBER', 'body.order', 'Of several settings that match a topic, the lowest decides (default 0)', 'number')],
     },

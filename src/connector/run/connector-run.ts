@@ -83,6 +83,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       name,
       cluster: frame.cluster,
       clock,
+      hashing: ports.hashing,
       logger,
       disk: ports.disk,
       http: (limits) => ports.sources.http(limits),

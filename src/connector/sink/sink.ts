@@ -9,6 +9,7 @@
 import type { z } from 'zod'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
+import type { Hashing } from '#base/port/hashing'
 import type { Logger } from '#base/port/logger'
 import type { ServiceClient, SourceLimits } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -78,6 +79,7 @@ export interface SinkServices {
   /** What ids of records begin with: no other cluster has the same. */
   readonly cluster: string
   readonly clock: Clock
+  readonly hashing: Hashing
   readonly logger: Logger
   /** The data directory. */
   readonly disk: Disk

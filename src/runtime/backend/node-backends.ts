@@ -1,19 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
 // The places in which archives are, reached by Node.js and by the clients that npm has for them.
+import { createHash } from 'node:crypto'
 import { resolve } from 'node:path'
-import type { Backends, OutsideDirectory } from '#base/port/backends'
+import { setImmediate } from 'node:timers/promises'
+import type { Backends, OutsideDirectory, WebClient } from '#base/port/backends'
 import { Slots } from '#base/slots'
+import { connectMysql, connectPostgresql, connectRedis } from './database-connections.ts'
 import { NodeDirectory } from './node-directory.ts'
+import { NodeWebClient } from './node-web-client.ts'
 
 /** A call to a share that hangs keeps its thread of the pool, which has eight, or four when Node.js decides. All directories together get so many. */
 const THREADS_OF_ALL = 3
 /** One that hangs leaves the others a thread. */
 const THREADS_OF_ONE = 2
+/** Hashed in one turn of the loop: about a millisecond. */
+const TURN_BYTES = 256 * 1024
 
 export class NodeBackends implements Backends {
   readonly #threads = new Slots(THREADS_OF_ALL)
   /** By absolute path: opening a directory again gives it no more threads. */
   readonly #directories = new Map<string, OutsideDirectory>()
+
+  readonly postgresql = connectPostgresql
+  readonly mysql = connectMysql
+  readonly redis = connectRedis
+
+  web(authority: string | undefined): WebClient {
+    return new NodeWebClient(authority)
+  }
+
+  async digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer> {
+    const hash = createHash(algorithm)
+    let inTurn = 0
+    for (const part of parts) {
+      for (let from = 0; from < part.length; from += TURN_BYTES) {
+        const slice = part.subarray(from, from + TURN_BYTES)
+        hash.update(slice)
+        inTurn += slice.length
+        if (inTurn < TURN_BYTES) continue
+        inTurn = 0
+        await setImmediate()
+      }
+    }
+    return hash.digest()
+  }
 
   directory(root: string): OutsideDirectory {
     const absolute = resolve(root)

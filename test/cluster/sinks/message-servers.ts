@@ -3,6 +3,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { AwsV4Signer } from 'aws4fetch'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 import { find, launch, type UserServer } from '../sources/user-servers.ts'
 
@@ -83,4 +84,16 @@ export async function startSeaweedfs(context: TestContext): Promise<UserServer |
     '-volume.max=50',
   ]
   return await launch(context, directory, port, [program, 'server', ...options, ...ports])
+}
+
+/** As `admin`, and signed by another program than ours. */
+export async function askS3({ port }: UserServer, method: string, path: string): Promise<Response> {
+  const url = `http://127.0.0.1:${port}${path}`
+  const { headers } = await new AwsV4Signer({ method, url, service: 's3', accessKeyId: 'admin', secretAccessKey: 'secret' }).sign()
+  return await fetch(url, { method, headers })
+}
+
+/** Waits until the server can do that. */
+export async function createBucket(server: UserServer, name: string): Promise<void> {
+  while (!(await askS3(server, 'PUT', `/${name}`)).ok) await new Promise((resolve) => setTimeout(resolve, 100))
 }

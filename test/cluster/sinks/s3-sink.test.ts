@@ -1,21 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { AwsV4Signer } from 'aws4fetch'
 import { S3_SINK } from '../../../src/connector/sink/files/s3-sink.ts'
-import { startSeaweedfs } from './message-servers.ts'
+import { askS3, createBucket, startSeaweedfs } from './message-servers.ts'
 import { openSink, recordAt } from './open-sink.ts'
 
 test('a bucket gets each batch as one object, and its answers say what has to change', async (context) => {
   const server = await startSeaweedfs(context)
   if (server === undefined) return
   const host = `http://127.0.0.1:${server.port}`
-  const key = { service: 's3', accessKeyId: 'admin', secretAccessKey: 'secret' }
-  const ask = async (method: string, path: string): Promise<Response> => {
-    const { headers } = await new AwsV4Signer({ method, url: `${host}${path}`, headers: {}, ...key }).sign()
-    return await fetch(`${host}${path}`, { method, headers: [...headers] as [string, string][] })
-  }
-  while (!(await ask('PUT', '/plant')).ok) await new Promise((resolve) => setTimeout(resolve, 100))
+  const ask = (method: string, path: string): Promise<Response> => askS3(server, method, path)
+  await createBucket(server, 'plant')
   const settings = { url: `${host}/plant/mqtt/`, access_key: 'writer', secret_key: 'secret' }
   const names = async (): Promise<readonly string[]> =>
     [...(await (await ask('GET', '/plant?list-type=2')).text()).matchAll(/<Key>([^<]*)/g)].map(([, name]) => name as string)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as objects into a bucket of S3, or of a server that speaks its protocol.
 import { z } from 'zod'
-import { loadOptional } from '#base/optional-package'
+import { regionOfHost, signS3 } from '#base/s3-signature'
 import { recordJson } from '../record-json.ts'
 import { serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
+import { type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { judgeStatus, reasonOf, type SendRequest, type WebAnswer, webSink } from '../web-sink.ts'
 import { FILE_BATCH, FORMAT, fileContent, fileName } from './record-file.ts'
 
@@ -33,17 +33,14 @@ const SCHEMA = z.strictObject({
 })
 type Settings = z.output<typeof SCHEMA>
 
-async function write(settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
-  const { url, access_key, secret_key, region, format } = settings
-  const { AwsV4Signer } = await loadOptional('aws4fetch', () => import('aws4fetch'))
-  const request = {
-    method: 'PUT',
-    url: `${url.replace(/\/+$/, '')}/${fileName(records, format)}`,
-    headers: { 'content-type': format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson' },
-  }
-  const key = { service: 's3', accessKeyId: access_key, secretAccessKey: secret_key, ...(region !== undefined && { region }) }
-  const { headers } = await new AwsV4Signer({ ...request, ...key }).sign()
-  return judge(await send({ ...request, headers: Object.fromEntries(headers), body: await fileContent(records, format) }))
+async function write(services: SinkServices, settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
+  const { format } = settings
+  const url = new URL(`${settings.url.replace(/\/+$/, '')}/${fileName(records, format)}`)
+  const key = { accessKey: settings.access_key, secretKey: settings.secret_key, region: settings.region ?? regionOfHost(url.hostname) }
+  const body = await fileContent(records, format)
+  const type = { 'content-type': format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson' }
+  const headers = signS3(services.hashing, services.clock.realtime(), key, { method: 'PUT', url, headers: type })
+  return judge(await send({ method: 'PUT', url: url.href, headers, body }))
 }
 
 /** No object is refused for what is in it. */
@@ -63,6 +60,7 @@ export const S3_SINK = sinkType({
   schema: SCHEMA,
   secrets: ['secret_key'],
   batch: () => FILE_BATCH,
-  open: (settings, services) => webSink(services, { timeoutMs: settings.timeout }, (records, send) => write(settings, records, send)),
+  open: (settings, services) =>
+    webSink(services, { timeoutMs: settings.timeout }, (records, send) => write(services, settings, records, send)),
   preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
 })

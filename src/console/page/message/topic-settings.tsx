@@ -21,6 +21,8 @@ export function TopicSettingsList({ api, role }: PageProps) {
       max_age: textIn(fields, 'max_age'),
       max_bytes: textIn(fields, 'max_bytes'),
       storage: textIn(fields, 'storage'),
+      archive: textIn(fields, 'archive'),
+      keep_local: textIn(fields, 'keep_local'),
     }
     const name = segmentOf(textIn(fields, 'name') ?? '')
     const order = Number(textIn(fields, 'order') ?? 0)
@@ -56,6 +58,8 @@ export function TopicSettingsList({ api, role }: PageProps) {
             <Field name="max_age" label="Keep messages for" placeholder="1h" note="Left empty: as for all topics" />
             <Field name="max_bytes" label="Keep at most" placeholder="16MiB" />
             <Field name="storage" label="Storage" placeholder="segment, rocksdb or memory" />
+            <Field name="archive" label="Archive" note="Name of an [[archive]] table: older messages move there" />
+            <Field name="keep_local" label="Keep on the nodes for" placeholder="1d" note="With an archive only" />
             <Field name="order" label="Order" type="number" value="0" note="Lower ones are looked at first" />
           </DialogForm>
         )}

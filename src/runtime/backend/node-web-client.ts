@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests whose bodies and answers are bytes, and may be large.
+import { type IncomingMessage, Agent as PlainAgent, request as requestPlain } from 'node:http'
+import { request as requestTls, Agent as TlsAgent } from 'node:https'
+import type { WebAnswer, WebClient, WebRequest } from '#base/port/backends'
+
+/** A connection that nobody uses is closed before S3 does that, after about 20 s. */
+const POOL = Object.freeze({ keepAlive: true, timeout: 15_000 })
+
+export class NodeWebClient implements WebClient {
+  readonly #plain = new PlainAgent(POOL)
+  readonly #tls: TlsAgent
+
+  constructor(authority: string | undefined) {
+    this.#tls = new TlsAgent({ ...POOL, ...(authority !== undefined && { ca: authority }) })
+  }
+
+  send({ method, url, headers, body, answerBytesMax }: WebRequest, signal: AbortSignal): Promise<WebAnswer> {
+    const length = method === 'PUT' ? { 'content-length': body.reduce((sum, part) => sum + part.length, 0) } : {}
+    const options = { method, headers: { ...headers, ...length }, signal }
+    return new Promise((resolve, reject) => {
+      const request =
+        url.protocol === 'https:'
+          ? requestTls(url, { ...options, agent: this.#tls })
+          : requestPlain(url, { ...options, agent: this.#plain })
+      request.on('error', reject)
+      request.on('response', (response) => {
+        readAnswer(response, answerBytesMax)
+          .then(resolve, reject)
+          // A server that has refused the request may never take the rest of its body.
+          .finally(() => request.writableFinished || request.destroy())
+      })
+      for (const part of body) request.write(part)
+      request.end()
+    })
+  }
+
+  close(): void {
+    this.#plain.destroy()
+    this.#tls.destroy()
+  }
+}
+
+async function readAnswer(response: IncomingMessage, bytesMax: number): Promise<WebAnswer> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    chunks.push(chunk)
+    bytes += chunk.length
+    if (bytes > bytesMax) break
+  }
+  return { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks, Math.min(bytes, bytesMax)) }
+}

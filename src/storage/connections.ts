@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// The connections to a database. A call has one for itself; when the call fails or is given up, the connection ends, and an open transaction with it.
+import type { DatabaseAddress, DatabaseConnection } from '#base/port/backends'
+import type { Clock } from '#base/port/clock'
+import { Slots } from '#base/slots'
+import type { Place } from './backend.ts'
+import { untilAborted } from './until-aborted.ts'
+
+const CONNECTIONS_MAX = 4
+/** One that was not used for so long is not used again: a firewall may have forgotten it, and the call would wait for its deadline. */
+const IDLE_MS_MAX = 60_000
+
+interface Idle<C> {
+  readonly connection: C
+  readonly life: AbortController
+  readonly sinceMs: number
+}
+
+export class Connections<C extends DatabaseConnection> {
+  readonly #clock: Clock
+  readonly #connect: (life: AbortSignal) => Promise<C>
+  readonly #slots = new Slots(CONNECTIONS_MAX)
+  readonly #idle: Idle<C>[] = []
+
+  constructor(clock: Clock, connect: (life: AbortSignal) => Promise<C>) {
+    this.#clock = clock
+    this.#connect = connect
+  }
+
+  use<T>(signal: AbortSignal, work: (connection: C) => Promise<T>): Promise<T> {
+    return this.#slots.run(signal, async () => {
+      const idle = this.#take()
+      const life = idle?.life ?? new AbortController()
+      const run = async (): Promise<readonly [C, T]> => {
+        const connection = idle?.connection ?? (await this.#connect(life.signal))
+        return [connection, await work(connection)]
+      }
+      try {
+        // The slot does not depend on a client library that notices the end of its socket.
+        const [connection, result] = await untilAborted(signal, run())
+        this.#idle.push({ connection, life, sinceMs: this.#clock.monotonic() })
+        return result
+      } catch (error) {
+        life.abort()
+        // The others lead to the same server, which may be gone, or a replica by now.
+        this.closeIdle()
+        throw error
+      }
+    })
+  }
+
+  closeIdle(): void {
+    for (const { life } of this.#idle.splice(0)) life.abort()
+  }
+
+  #take(): Idle<C> | undefined {
+    for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
+      if (idle.connection.isOpen() && this.#clock.monotonic() - idle.sinceMs < IDLE_MS_MAX) return idle
+      idle.life.abort()
+    }
+    return undefined
+  }
+}
+
+export function databaseAddress({ url = '', password, authority }: Place): DatabaseAddress {
+  const address = new URL(url)
+  if (password !== undefined) address.password = encodeURIComponent(password)
+  return { url: address.href, authority }
+}

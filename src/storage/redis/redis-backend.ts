@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// An archive in Redis or Valkey. All keys of an object come and go in one step.
+//
+//   PREFIX:names             sorted set of the names, all with the score 0
+//   PREFIX:sizes             hash: bytes of each object
+//   PREFIX:chunk:NAME:N      string
+import { messageOf } from '#base/error'
+import type { RedisConnection } from '#base/port/backends'
+import type { ByteRange, StoredObject } from '#contract/client/pack-store'
+import {
+  type Backend,
+  type BackendGround,
+  BEYOND_NAMES,
+  bytesOf,
+  misconfigured,
+  PAGE_OBJECTS,
+  type Place,
+  unreachable,
+} from '../backend.ts'
+import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
+import { Connections, databaseAddress } from '../connections.ts'
+import { awaitDisk, demandLasting, readInfo } from './durability.ts'
+
+/** A script, since a server whose memory is full refuses MULTI: then removals matter most. */
+const REMOVE = "redis.call('UNLINK', unpack(KEYS, 3)) redis.call('ZREM', KEYS[1], ARGV[1]) redis.call('HDEL', KEYS[2], ARGV[1])"
+
+const ADVICE: readonly (readonly [answer: RegExp, failure: typeof unreachable, advice: string])[] = [
+  [/^(WRONGPASS|NOAUTH|ERR (AUTH|invalid password))/, misconfigured, 'the server does not accept user and password'],
+  [/^NOPERM|can't (run|access)/, misconfigured, 'the user lacks a right'],
+  [/^(MOVED|CROSSSLOT)/, misconfigured, 'Redis Cluster cannot hold an archive'],
+  [/^WRONGTYPE/, misconfigured, 'others use keys of this prefix'],
+  [/^(ERR DB index|DENIED)/, misconfigured, 'the server refuses the connection'],
+  [/^OOM/, unreachable, 'the memory of the server is full'],
+  [/^READONLY/, unreachable, 'the server is read-only, as a replica is'],
+]
+
+export class RedisBackend implements Backend {
+  readonly #ground: BackendGround
+  readonly #prefix: string
+  readonly #names: string
+  readonly #sizes: string
+  readonly #connections: Connections<RedisConnection>
+
+  constructor(ground: BackendGround, place: Place) {
+    this.#ground = ground
+    this.#prefix = (place.prefix ?? 'robustmq').replace(/:$/, '')
+    this.#names = `${this.#prefix}:names`
+    this.#sizes = `${this.#prefix}:sizes`
+    this.#connections = new Connections(ground.clock, (life) => ground.backends.redis(databaseAddress(place), life))
+  }
+
+  put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+    return this.#use(signal, async (redis) => {
+      await demandLasting(redis)
+      await redis.send(['MULTI'])
+      let chunk = 0
+      for (const content of chunksOf(parts)) await redis.send(['SET', this.#keyOf(name, chunk++), content])
+      await redis.send(['HSET', this.#sizes, name, String(bytesOf(parts))])
+      await redis.send(['ZADD', this.#names, '0', name])
+      const refusal = ((await redis.send(['EXEC'])) as readonly unknown[]).find((answer) => answer instanceof Error)
+      if (refusal !== undefined) throw refusal
+      this.#ground.warn(await awaitDisk(redis))
+    })
+  }
+
+  read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+    return this.#use(signal, async (redis) => {
+      const readAll = (): Promise<readonly Buffer[]> =>
+        readInPieces(ranges, (pieces) => {
+          const commands = pieces.map(({ chunk, offset, length }) => [
+            'GETRANGE',
+            this.#keyOf(name, chunk),
+            `${offset}`,
+            `${offset + length - 1}`,
+          ])
+          return Promise.all(commands.map((command) => redis.send(command) as Promise<Buffer>))
+        })
+      const buffers = await readAll()
+      if (bytesOf(buffers) === bytesOf(ranges)) return buffers
+      // The object may have come after the first question.
+      if ((await redis.send(['HEXISTS', this.#sizes, name])) === 1) return await readAll()
+      if ((await readInfo(redis)).get('role') === 'slave') throw unreachable('the server is a read-only replica, which may not have it yet')
+      return undefined
+    })
+  }
+
+  list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+    const from = after < prefix ? `[${prefix}` : `(${after}`
+    return this.#use(signal, async (redis) => {
+      const command = ['ZRANGEBYLEX', this.#names, from, `(${prefix}${BEYOND_NAMES}`, 'LIMIT', '0', `${PAGE_OBJECTS}`]
+      const names = ((await redis.send(command)) as readonly Buffer[]).map(String)
+      const sizes = await this.#sizesOf(redis, names)
+      // One that was removed between the two commands is still listed, with no bytes.
+      return names.map((name, at) => ({ name, bytes: sizes[at] ?? 0 }))
+    })
+  }
+
+  remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+    return this.#use(signal, async (redis) => {
+      const sizes = await this.#sizesOf(redis, names)
+      const commands = names.flatMap((name, at) => {
+        const bytes = sizes[at]
+        if (bytes === undefined) return []
+        const keys = [this.#names, this.#sizes, ...Array.from({ length: chunkCount(bytes) }, (_, chunk) => this.#keyOf(name, chunk))]
+        return [['EVAL', REMOVE, `${keys.length}`, ...keys, name]]
+      })
+      await Promise.all(commands.map((command) => redis.send(command)))
+    })
+  }
+
+  close(): void {
+    this.#connections.closeIdle()
+  }
+
+  #keyOf(name: string, chunk: number): string {
+    return `${this.#prefix}:chunk:${name}:${chunk}`
+  }
+
+  async #sizesOf(redis: RedisConnection, names: readonly string[]): Promise<readonly (number | undefined)[]> {
+    const sizes = names.length === 0 ? [] : ((await redis.send(['HMGET', this.#sizes, ...names])) as readonly (Buffer | null)[])
+    return sizes.map((size) => (size === null ? undefined : Number(String(size))))
+  }
+
+  #use<T>(signal: AbortSignal, work: (redis: RedisConnection) => Promise<T>): Promise<T> {
+    return this.#connections.use(signal, work).catch((error: unknown) => {
+      const answer = messageOf(error)
+      const [, failure, advice] = ADVICE.find(([pattern]) => pattern.test(answer)) ?? []
+      throw failure?.(`${advice}: ${answer}`) ?? error
+    })
+  }
+}

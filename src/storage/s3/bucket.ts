@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// Signed requests to one bucket.
+import type { PlatformError } from '#base/error'
+import type { WebAnswer, WebClient } from '#base/port/backends'
+import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
+import { Slots } from '#base/slots'
+import type { BackendGround, Place } from '../backend.ts'
+import { refusalOf } from './refusal.ts'
+
+export interface BucketRequest {
+  readonly method: 'GET' | 'PUT' | 'DELETE'
+  /** Of an object; '' for the bucket. */
+  readonly key: string
+  readonly query?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: readonly Buffer[]
+  readonly answerBytesMax?: number
+}
+
+const REQUESTS_MAX = 16
+/** Every answer may have so many: a page of a list, or the text of an error. */
+const ANSWER_BYTES = 4 * 1024 * 1024
+
+export class Bucket {
+  readonly #ground: BackendGround
+  readonly #name: string
+  /** Without a '/' at its end. */
+  readonly #url: string
+  readonly #key: S3Key
+  readonly #client: WebClient
+  readonly #slots = new Slots(REQUESTS_MAX)
+
+  constructor(ground: BackendGround, place: Place) {
+    const { bucket = '', accessKey = '', secretKey = '', sessionToken, region } = place
+    const { protocol, host, hostname } = new URL(place.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`)
+    // Amazon's certificate does not cover a name with a point in it.
+    const isVirtual =
+      place.addressing === undefined
+        ? /\.amazonaws\.com(\.cn)?$/.test(hostname) && /^[a-z0-9-]+$/.test(bucket)
+        : place.addressing === 'virtual'
+    this.#ground = ground
+    this.#name = bucket
+    // Consoles show the address with the bucket in it.
+    const namesBucket = hostname.startsWith(`${bucket}.s3`) && place.addressing !== 'path'
+    this.#url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
+    this.#key = { accessKey, secretKey, sessionToken, region: region ?? regionOfHost(hostname) }
+    this.#client = ground.backends.web(place.authority)
+  }
+
+  /** Resolves with any answer. The server checks a body by both digests: not every one looks at the SHA-256, and buckets with Object Lock demand the MD5. */
+  async send(
+    { method, key, query = {}, headers = {}, body = [], answerBytesMax = 0 }: BucketRequest,
+    signal: AbortSignal,
+  ): Promise<WebAnswer> {
+    const { backends, hashing, clock } = this.#ground
+    const path = key === '' ? '' : `/${key.split('/').map(escapeForS3).join('/')}`
+    const url = new URL(this.#url + path)
+    url.search = Object.entries(query)
+      .map(([name, value]) => `${name}=${escapeForS3(value)}`)
+      .join('&')
+    const sha256 = await backends.digest('sha256', body)
+    const md5 = method === 'PUT' ? { 'content-md5': (await backends.digest('md5', body)).toString('base64') } : {}
+    return await this.#slots.run(signal, () => {
+      const signed = signS3(hashing, clock.realtime(), this.#key, { method, url, headers: { ...headers, ...md5 }, sha256 })
+      return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, ANSWER_BYTES) }, signal)
+    })
+  }
+
+  refusal(answer: WebAnswer): PlatformError {
+    return refusalOf(answer, { bucket: this.#name, region: this.#key.region, nowMs: this.#ground.clock.realtime() })
+  }
+
+  close(): void {
+    this.#client.close()
+  }
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// What an answer of S3 means when it is no success: whether time or an operator mends it, and how.
+import type { PlatformError } from '#base/error'
+import type { WebAnswer } from '#base/port/backends'
+import { formatRfc3339 } from '#base/rfc3339'
+import { misconfigured, unreachable } from '../backend.ts'
+
+/** What was asked, as far as advice needs it. */
+export interface Asked {
+  readonly bucket: string
+  readonly region: string
+  readonly nowMs: number
+}
+
+const MESSAGE_CHARACTERS_MAX = 200
+
+/** The text of the first element of that name, with its escapes. S3 nests no element in one of the same name. */
+export const elementOf = (xml: string, name: string): string | undefined => new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1]
+
+export const codeOf = ({ body }: WebAnswer): string => elementOf(body.toString(), 'Code') ?? ''
+
+const OF_OPERATOR: ReadonlyMap<string, string> = new Map([
+  ['InvalidAccessKeyId', 'the server does not know access_key'],
+  ['SignatureDoesNotMatch', 'secret_key is not that of access_key, or a proxy changes the request'],
+  ['ExpiredToken', 'session_token has expired'],
+  ['InvalidToken', 'session_token is not that of access_key'],
+  ['AccessDenied', 'the key needs the rights PutObject, GetObject, DeleteObject and ListBucket'],
+  ['InvalidObjectState', 'the object was moved to a storage class that cannot be read at once, such as Glacier'],
+])
+
+/** Bytes that were changed or stalled on the way, a conflict with another request, a bucket that is full. */
+const PASSING = /^(BadDigest|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|OperationAborted|.*QuotaExceeded)$/
+
+export function refusalOf(answer: WebAnswer, asked: Asked): PlatformError {
+  const { status, headers } = answer
+  const xml = answer.body.toString()
+  const code = codeOf(answer)
+  const message = (elementOf(xml, 'Message') ?? '').replaceAll(/\s+/g, ' ').slice(0, MESSAGE_CHARACTERS_MAX)
+  const said = `(${[status, code, message].filter((part) => part !== '').join(' ')})`
+  if (status === 429 || code === 'SlowDown') return unreachable(`the server asks for fewer requests ${said}`)
+  if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${said}`)
+  const region = String(headers['x-amz-bucket-region'] ?? elementOf(xml, 'Region') ?? '')
+  if (region !== '' && region !== asked.region && (status < 400 || /^AuthorizationHeaderMalformed$|Region|Location/.test(code)))
+    return misconfigured(
+      `the bucket is in the region ${region}, not in ${asked.region}: set region = "${region}", and a url of that region or none ${said}`,
+    )
+  if (status >= 300 && status < 400) {
+    const target = elementOf(xml, 'Endpoint') ?? String(headers['location'] ?? 'another server').split('?', 1)[0]
+    // Amazon does so for some hours after a bucket was created.
+    return (status === 307 ? unreachable : misconfigured)(
+      `the server redirects to ${target}: set url and region to those of the bucket ${said}`,
+    )
+  }
+  if (code === 'RequestTimeTooSkewed') {
+    const times = `it is ${formatRfc3339(asked.nowMs)} here, and ${elementOf(xml, 'ServerTime') ?? headers['date']} there`
+    return misconfigured(`the clocks of this node and of the server differ too much: ${times} ${said}`)
+  }
+  if (status === 408 || status === 409 || PASSING.test(code)) return unreachable(`the server did not take the request this time ${said}`)
+  if (code === 'NoSuchBucket') return misconfigured(`there is no bucket ${asked.bucket}: create it ${said}`)
+  if (code === '') return misconfigured(`the answer is not one of S3: look at url and addressing ${said}`)
+  return misconfigured(`${OF_OPERATOR.get(code) ?? 'the server refuses'} ${said}`)
+}

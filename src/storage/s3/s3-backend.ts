@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+// An archive in a bucket. It uses only what all servers of S3 have: PUT, GET with a range and DELETE of single objects, and ListObjectsV2.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { WebAnswer } from '#base/port/backends'
+import type { ByteRange, StoredObject } from '#contract/client/pack-store'
+import { type Backend, type BackendGround, isObjectName, PAGE_OBJECTS, type Place, unreachable } from '../backend.ts'
+import { Bucket } from './bucket.ts'
+import { codeOf, elementOf } from './refusal.ts'
+
+/** Of one call. */
+const REQUESTS_AT_ONCE = 4
+
+export class S3Backend implements Backend {
+  readonly #bucket: Bucket
+  /** Empty, or with a '/' at its end. */
+  readonly #prefix: string
+
+  constructor(ground: BackendGround, place: Place) {
+    this.#bucket = new Bucket(ground, place)
+    this.#prefix = place.prefix?.replace(/\/?$/, '/') ?? ''
+  }
+
+  async put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+    const request = {
+      method: 'PUT',
+      key: this.#prefix + name,
+      headers: { 'content-type': 'application/octet-stream' },
+      body: parts,
+    } as const
+    const answer = await this.#bucket.send(request, signal).catch((error: unknown) => this.#explainCut(error, name, signal))
+    // A web server that answers everything with 200 has stored nothing.
+    if (answer.status !== 200 || answer.headers['etag'] === undefined) throw this.#bucket.refusal(answer)
+  }
+
+  async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+    const end = ranges.reduce((last, { offset, length }) => Math.max(last, offset + length), 0)
+    /** Of a server that ignores ranges. */
+    let whole: Buffer | undefined
+    const buffers = await mapSome(ranges, async ({ offset, length }) => {
+      if (whole === undefined) {
+        const headers = { range: `bytes=${offset}-${offset + length - 1}` }
+        const answer = await this.#bucket.send({ method: 'GET', key: this.#prefix + name, headers, answerBytesMax: end }, signal)
+        if (answer.status !== 200 || answer.headers['etag'] === undefined) return this.#rangeIn(answer, { offset, length })
+        whole = answer.body
+      }
+      // A copy: whoever keeps it does not keep the whole object.
+      return Buffer.from(whole.subarray(offset, offset + length))
+    })
+    return buffers.every((buffer) => buffer !== undefined) ? buffers : undefined
+  }
+
+  async list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+    const query = { 'list-type': '2', 'max-keys': `${PAGE_OBJECTS}`, prefix: this.#prefix + prefix }
+    let from: Readonly<Record<string, string>> = after < prefix || after === '' ? {} : { 'start-after': this.#prefix + after }
+    // A page may be empty, or hold only the objects of others, and not be the last.
+    for (;;) {
+      const answer = await this.#bucket.send({ method: 'GET', key: '', query: { ...query, ...from } }, signal)
+      const xml = answer.body.toString()
+      if (answer.status !== 200 || !xml.includes('</ListBucketResult>')) throw this.#bucket.refusal(answer)
+      const objects = this.#objectsIn(xml).filter(({ name }) => name.startsWith(prefix) && name > after)
+      if (objects.length > 0 || elementOf(xml, 'IsTruncated') !== 'true') return objects.sort((a, b) => (a.name < b.name ? -1 : 1))
+      const token = elementOf(xml, 'NextContinuationToken')
+      if (token === undefined) throw this.#bucket.refusal(answer)
+      from = { 'continuation-token': token.replaceAll('&amp;', '&') }
+    }
+  }
+
+  /** One by one: Google's storage has no request that deletes several. */
+  async remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+    await mapSome(names, async (name) => {
+      const answer = await this.#bucket.send({ method: 'DELETE', key: this.#prefix + name }, signal)
+      if (answer.status >= 300 && codeOf(answer) !== 'NoSuchKey') throw this.#bucket.refusal(answer)
+    })
+  }
+
+  close(): void {
+    this.#bucket.close()
+  }
+
+  #rangeIn(answer: WebAnswer, { offset, length }: ByteRange): Buffer | undefined {
+    const { status, headers, body } = answer
+    if (status === 416) return Buffer.alloc(0)
+    // Not any 404: that of a proxy, or of a missing bucket, says nothing about the object.
+    if (status === 404 && codeOf(answer) === 'NoSuchKey') return undefined
+    if (status !== 206) throw this.#bucket.refusal(answer)
+    const [, first, size] = /^bytes (\d+)-\d+\/(\d+|\*)$/.exec(String(headers['content-range'])) ?? []
+    const isWhole = body.length >= length || offset + body.length === Number(size)
+    if (Number(first) !== offset || !isWhole)
+      throw unreachable(`the server sent another range than was asked for: ${headers['content-range']}`)
+    return body.subarray(0, length)
+  }
+
+  #objectsIn(xml: string): StoredObject[] {
+    return [...xml.matchAll(/<Contents>.*?<\/Contents>/gs)].flatMap(([contents]) => {
+      const key = elementOf(contents, 'Key') ?? ''
+      const name = key.slice(this.#prefix.length)
+      return key.startsWith(this.#prefix) && isObjectName(name) ? [{ name, bytes: Number(elementOf(contents, 'Size')) }] : []
+    })
+  }
+
+  /** A server that refuses an upload may close the connection before its answer is read. A small request is told the reason. */
+  async #explainCut(error: unknown, name: string, signal: AbortSignal): Promise<never> {
+    if (!['EPIPE', 'ECONNRESET'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+    const refusal = await this.list(name, '', signal).catch((reason: unknown) => reason)
+    throw isPlatformError(refusal, ERROR_CODES.configInvalid) ? refusal : error
+  }
+}
+
+/** A few at a time. Nothing is under way any more when it rejects. */
+async function mapSome<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<readonly R[]> {
+  const results: R[] = []
+  const failures: unknown[] = []
+  let next = 0
+  const lane = async (): Promise<void> => {
+    while (next < items.length && failures.length === 0) {
+      const at = next++
+      results[at] = await work(items[at] as T)
+    }
+  }
+  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, () => lane().catch((error: unknown) => failures.push(error))))
+  if (failures.length > 0) throw failures[0]
+  return results
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// An archive in MySQL or MariaDB. The numbers of their errors are the same.
+import { misconfigured } from '../backend.ts'
+import { CHUNK_BYTES } from '../chunks.ts'
+import { type Dialect, SILENCE_SECONDS_MAX } from './dialect.ts'
+
+const NO_TABLE = 1146
+const READ_ONLY = [1290, 1792, 1836]
+/** Database, login, host, rights, columns of another table, ways to log in, a password that has expired, TLS demanded, a locked account. */
+const LASTING = [1044, 1045, 1049, 1054, 1130, 1142, 1143, 1251, 1524, 1698, 1820, 1862, 3118, 3159, 4151]
+
+export const MYSQL: Dialect = {
+  async connect(backends, address, life) {
+    const connection = await backends.mysql(address, life)
+    await connection.query(`set session autocommit = 1, wait_timeout = ${SILENCE_SECONDS_MAX}`)
+    return connection
+  },
+  quote: '`',
+  create: (table) => [
+    `create table if not exists ${table} (name varbinary(255), chunk integer, object_bytes bigint not null, content mediumblob not null, primary key (name, chunk)) engine = InnoDB`,
+  ],
+  begin: ['start transaction'],
+  upsert: (table) => `replace into ${table} (name, chunk, object_bytes, content) values (?, ?, ?, ?)`,
+  async inspect(connection) {
+    const [{ flush, packet } = {}] = await connection.query(
+      'select @@innodb_flush_log_at_trx_commit as flush, @@max_allowed_packet as packet',
+    )
+    // The server would end the connection, and may not say why.
+    if (Number(packet) < 2 * CHUNK_BYTES) throw misconfigured(`max_allowed_packet of the server is ${packet}: set it to 2M or more`)
+    // 3 is MariaDB's, and syncs more often than 1.
+    return [1, 3].includes(Number(flush)) ? undefined : `innodb_flush_log_at_trx_commit = ${flush}`
+  },
+  askReplica: "select concat(@@read_only) not in ('0', 'OFF') as replica",
+  kindOf(error) {
+    const { errno = 0, code = '' } = error as NodeJS.ErrnoException
+    if (errno === NO_TABLE) return 'no-table'
+    if (READ_ONLY.includes(errno)) return 'read-only'
+    return LASTING.includes(errno) || /^(AUTH_SWITCH_PLUGIN|HANDSHAKE_NO_SSL_SUPPORT)/.test(String(code)) ? 'lasting' : 'passing'
+  },
+}

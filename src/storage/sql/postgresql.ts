@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// An archive in PostgreSQL.
+import { messageOf } from '#base/error'
+import { type Dialect, SILENCE_SECONDS_MAX } from './dialect.ts'
+
+/** Classes of SQLSTATE (appendix A of the manual): unsupported, login, database, schema, names and rights. */
+const LASTING = /^(0A|28|3D|3F|42)...$/
+/** Another node has created the table at the same moment. */
+const CREATED_TWICE = ['42P07', '42710']
+
+export const POSTGRESQL: Dialect = {
+  connect: (backends, address, life) => backends.postgresql(address, life),
+  quote: '"',
+  create: (table) => [
+    'begin',
+    `create table if not exists ${table} (name text collate "C", chunk integer, object_bytes bigint not null, content bytea not null, primary key (name, chunk))`,
+    // Not compressed: the server then reads only the pages of a range.
+    `alter table ${table} alter column content set storage external`,
+    'commit',
+  ],
+  begin: ['begin', `set local idle_in_transaction_session_timeout = '${SILENCE_SECONDS_MAX}s'`],
+  upsert: (table) =>
+    `insert into ${table} (name, chunk, object_bytes, content) values (?, ?, ?, ?) on conflict (name, chunk) do update set object_bytes = excluded.object_bytes, content = excluded.content`,
+  async inspect(connection) {
+    const off = await connection.query(
+      "select name from pg_settings where name in ('fsync', 'synchronous_commit') and setting = 'off' order by name",
+    )
+    return off.length === 0 ? undefined : off.map(({ name }) => `${name} = off`).join(' and ')
+  },
+  askReplica: 'select pg_is_in_recovery()::integer as replica',
+  kindOf(error) {
+    const { code = '' } = error as NodeJS.ErrnoException
+    if (code === '42P01') return 'no-table'
+    if (code === '25006') return 'read-only'
+    const isOfClient = /password must be|does not support SSL/.test(messageOf(error))
+    return isOfClient || (LASTING.test(code) && !CREATED_TWICE.includes(code)) ? 'lasting' : 'passing'
+  },
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// An archive in a table: a row for each chunk, a transaction for each object. The first write creates the table; until then the archive is empty.
+import { ARCHIVE_DEFAULTS } from '#base/config/archive-schema'
+import { isPlatformError, messageOf } from '#base/error'
+import type { SqlConnection } from '#base/port/backends'
+import type { ByteRange, StoredObject } from '#contract/client/pack-store'
+import {
+  type Backend,
+  type BackendGround,
+  BEYOND_NAMES,
+  bytesOf,
+  misconfigured,
+  PAGE_OBJECTS,
+  type Place,
+  unreachable,
+} from '../backend.ts'
+import { chunksOf, type Piece, readInPieces } from '../chunks.ts'
+import { Connections, databaseAddress } from '../connections.ts'
+import type { Dialect } from './dialect.ts'
+
+export class SqlBackend implements Backend {
+  readonly #ground: BackendGround
+  readonly #dialect: Dialect
+  /** In quotes. */
+  readonly #table: string
+  readonly #connections: Connections<SqlConnection>
+
+  constructor(ground: BackendGround, place: Place, dialect: Dialect) {
+    this.#ground = ground
+    this.#dialect = dialect
+    this.#table = (place.table ?? ARCHIVE_DEFAULTS.table).replaceAll(/\w+/g, (name) => dialect.quote + name + dialect.quote)
+    this.#connections = new Connections(ground.clock, (life) => dialect.connect(ground.backends, databaseAddress(place), life))
+  }
+
+  put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+    return this.#use(signal, async (connection) => {
+      const risk = await this.#dialect.inspect(connection)
+      this.#ground.warn(risk && `the server has ${risk}, so a power loss there can take packs that the nodes no longer have`)
+      try {
+        await this.#insert(connection, name, parts)
+      } catch (error) {
+        if (this.#dialect.kindOf(error) !== 'no-table') throw error
+        for (const statement of ['rollback', ...this.#dialect.create(this.#table)]) await connection.query(statement)
+        await this.#insert(connection, name, parts)
+      }
+    })
+  }
+
+  read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+    return this.#use(signal, async (connection) => {
+      const buffers = await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
+      if (bytesOf(buffers) === bytesOf(ranges)) return buffers
+      const rows = await this.#query(connection, `select chunk from ${this.#table} where name = ? limit 1`, [name])
+      // The object may have come after the first question.
+      if (rows.length > 0) return await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
+      const [{ replica } = {}] = await connection.query(this.#dialect.askReplica)
+      if (Number(replica) === 1) throw unreachable('the server is a read-only replica, which may not have it yet')
+      return undefined
+    })
+  }
+
+  list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+    const statement = `select name, object_bytes from ${this.#table} where name >= ? and name < ? and name > ? and chunk = 0 order by name limit ${PAGE_OBJECTS}`
+    return this.#use(signal, async (connection) => {
+      const rows = await this.#query(connection, statement, [prefix, prefix + BEYOND_NAMES, after])
+      return rows.map(({ name, object_bytes }) => ({ name: String(name), bytes: Number(object_bytes) }))
+    })
+  }
+
+  async remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+    const statement = `delete from ${this.#table} where name in (${names.map(() => '?').join(', ')})`
+    await this.#use(signal, (connection) => this.#query(connection, statement, names))
+  }
+
+  close(): void {
+    this.#connections.closeIdle()
+  }
+
+  async #insert(connection: SqlConnection, name: string, parts: readonly Buffer[]): Promise<void> {
+    const [statement, bytes] = [this.#dialect.upsert(this.#table), bytesOf(parts)]
+    for (const begin of this.#dialect.begin) await connection.query(begin)
+    let chunk = 0
+    for (const content of chunksOf(parts)) await connection.query(statement, [name, chunk++, bytes, content])
+    await connection.query('commit')
+  }
+
+  /** The server cuts the pieces out: only they cross the network. */
+  async #select(connection: SqlConnection, name: string, pieces: readonly Piece[]): Promise<readonly Buffer[]> {
+    const selects = pieces.map(
+      (_, at) => `select ${at} as piece, substr(content, ?, ?) as content from ${this.#table} where name = ? and chunk = ?`,
+    )
+    const values = pieces.flatMap(({ chunk, offset, length }) => [offset + 1, length, name, chunk])
+    const rows = await this.#query(connection, selects.join(' union all '), values)
+    const found = new Map(rows.map(({ piece, content }) => [Number(piece), content as Buffer]))
+    return pieces.map((_, at) => found.get(at) ?? Buffer.alloc(0))
+  }
+
+  /** A table that is missing has no rows. */
+  #query(connection: SqlConnection, statement: string, values: readonly (string | number)[]): ReturnType<SqlConnection['query']> {
+    return connection.query(statement, values).catch((error: unknown) => {
+      if (this.#dialect.kindOf(error) !== 'no-table') throw error
+      return []
+    })
+  }
+
+  #use<T>(signal: AbortSignal, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
+    return this.#connections.use(signal, work).catch((error: unknown) => {
+      const kind = isPlatformError(error) ? 'passing' : this.#dialect.kindOf(error)
+      // After a failover, the next connection may lead to the new primary.
+      if (kind === 'read-only') throw unreachable(`the server is read-only, as a replica is: ${messageOf(error)}`)
+      throw kind === 'lasting' ? misconfigured(messageOf(error)) : error
+    })
+  }
+}

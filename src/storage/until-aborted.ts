@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+// Waiting that ends with a signal, even when the work does not.
+
+/** Settles as `work` does, or rejects with the reason of the signal. */
+export function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const giveUp = (): void => reject(signal.reason)
+    if (signal.aborted) giveUp()
+    signal.addEventListener('abort', giveUp, { once: true })
+    work.finally(() => signal.removeEventListener('abort', giveUp)).then(resolve, reject)
+  })
+}
