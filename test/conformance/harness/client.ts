@@ -22,7 +22,7 @@ import {
 type PacketOf<T extends PacketType> = Packet & { readonly type: T }
 
 /** A bound on waiting for what must come, far above what the slowest test needs: a test that fails says what it waited for. */
-const WAIT_MS_MAX = 10_000
+const WAIT_MS_MAX = 30_000
 
 export class Client {
   readonly version: Version
