@@ -61,6 +61,8 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   readonly #finding = new Map<ClusterGroup, Promise<Desk>>()
   /** Groups that this broker is taking over. */
   readonly #taking = new Set<string>()
+  /** Groups whose record this broker is giving up. */
+  readonly #disowning = new Set<string>()
   /** Groups that were taken over and could not be saved then. The claim of the takeover keeps them until a desk has its own. */
   readonly #awaitingDesk = new WeakSet<ShareGroup>()
   /** Groups that have said what they kept for a client that is back, by the uid of its session. */
@@ -81,7 +83,8 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.#clock = clock
     this.#logger = logger
     this.#owners = new ShareOwners(meta, standing, (key) => side.sessionWatch.groupOf(key), this)
-    this.#desk = new ShareDesk({ shares, saver, clock, standing, isTaking: (name) => this.#taking.has(name) })
+    const isTaking = (name: string): boolean => this.#taking.has(name)
+    this.#desk = new ShareDesk({ shares, saver, clock, standing, isTaking, missed: (name) => void this.#disown(name) })
     this.#lines = new DeskLines(client, clock, () => standing.life, others)
     this.#leftBehinds = new LeftBehinds(meta, client, others, clock, logger)
     const holdings = holdingsHandler(
@@ -397,7 +400,23 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     const { record } = group
     if (record === undefined) return
     await this.#services.saver.saveNow(group)
-    const { clientId, epoch } = record
+    await this.#closeRecord(record)
+  }
+
+  /**
+   * A record may name this broker although it does not hand the group out: the end of the record was lost, or the answer to a takeover. Nobody takes a group from a broker
+   * that lives, so this one gives it up. After a failure the other node asks again.
+   */
+  async #disown(name: string): Promise<void> {
+    const record = this.#owners.record(name)
+    if (record?.owner?.node !== this.#side.standing.life.node || this.#taking.has(name) || this.#disowning.has(name)) return
+    this.#disowning.add(name)
+    await this.#closeRecord(record).catch(forgiven)
+    this.#disowning.delete(name)
+  }
+
+  /** It keeps its cursors, and has no owner. Without effect when it has been opened again since. */
+  async #closeRecord({ clientId, epoch }: Session): Promise<void> {
     const nowMs = this.#clock.realtime()
     await this.#meta.closeSession({ tenant: SHARE_TENANT, clientId, epoch, nowMs, expirySeconds: EXPIRY_NEVER, keepWill: false })
   }

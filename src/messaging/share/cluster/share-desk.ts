@@ -21,6 +21,8 @@ export interface DeskServices {
   readonly standing: Pick<ClusterStanding, 'isFenced'>
   /** The group is being taken over: it is not known yet what members elsewhere have of it. */
   isTaking(name: string): boolean
+  /** Another node has asked for a group that is not handed out here. */
+  missed(name: string): void
 }
 
 /** Groups of a node whose stream is gone, by name. */
@@ -249,6 +251,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
     const group = known && (await shares.claim(known.shared, true).catch(forgiven))
     if (group === undefined || this.#isEnded) {
       if (group !== undefined) shares.settle(group, true)
+      else if (shares.named(name) === undefined) this.#services.missed(name)
       this.#answer({ id, refused: true })
       return
     }
