@@ -3,7 +3,7 @@
 import { editDistance, nearest } from '#base/config/nearest'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
-import { type CtlParsing, nounOf, parseCtl } from '#cli'
+import { type ArchiveRestoreOrder, archiveRestoreOrder, type CtlParsing, nounOf, parseCtl } from '#cli'
 
 export interface ConfigOptions {
   /** Path of the configuration file; undefined for none. */
@@ -30,6 +30,7 @@ const PASSWORD_FORMS = ['scrypt', 'scram-sha-256', 'scram-sha-512'] as const
 export type Command =
   /** `isCheck`: the backup is only read. */
   | ({ readonly kind: 'restore'; readonly backup: string; readonly isCheck: boolean } & ConfigOptions)
+  | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOrder)
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
   | { readonly kind: 'version' | 'help' }
   /** Not for people: a node starts it. */
@@ -64,7 +65,7 @@ Exit codes: 0 clean stop, 1 failure, 2 wrong usage or configuration.
 `
 
 export function parseArguments(words: readonly string[]): Command {
-  if (words[0] === 'ctl') return nounOf(words.slice(1)) === 'cluster' ? parseCtl(words.slice(1)) : { kind: 'shell', words: words.slice(1) }
+  if (words[0] === 'ctl') return ctl(words.slice(1))
   if (words[0] === 'pub' || words[0] === 'sub' || words[0] === 'bench') return { kind: 'message', verb: words[0], words: words.slice(1) }
   if (words[0] === 'restore') return restore(words.slice(1))
   if (words[0] === WORKER_OPTION) return { kind: 'worker' }
@@ -108,6 +109,12 @@ export function parseArguments(words: readonly string[]): Command {
     }
   }
   return { kind, file, settings, ...start }
+}
+
+function ctl(words: readonly string[]): Command {
+  if (nounOf(words) === 'cluster') return parseCtl(words)
+  const order = archiveRestoreOrder(words)
+  return order === undefined ? { kind: 'shell', words } : { kind: 'archive-restore', ...order }
 }
 
 function restore([backup, ...options]: readonly string[]): Command {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a backup of a node is made of: the store and the logs, counted by the layers that know what is in them.
 
-import { Backups, backupRoutes, type Census } from '#backup'
+import { type BackupSource, Backups, backupRoutes, type Census } from '#backup'
 import type { Config } from '#base/config/schema'
 import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { KvPair } from '#base/port/kv'
@@ -19,12 +19,11 @@ export function backupsOf(
   host: RaftHost,
   engine: Pick<EngineService, 'partialLogs'> | undefined,
 ): readonly ApiRoute[] {
-  const { clusterName, nodeId, roles } = config
-  if (!roles.includes('engine') || engine === undefined) return []
+  if (!config.roles.includes('engine') || engine === undefined) return []
   const backups = new Backups(
     { ...ports, logger: ports.logger.scope('backup') },
     {
-      about: { version: VERSION, clusterName, nodeId, numbers: Object.fromEntries(sharedNumbersOf(config)) },
+      about: aboutNode(config),
       catchUp: () => host.catchUp(),
       copy: (view) => host.copy(view),
       lacks: () => lackOf(engine.partialLogs().length),
@@ -33,6 +32,13 @@ export function backupsOf(
   )
   return backupRoutes(backups)
 }
+
+export const aboutNode = (config: Config): BackupSource['about'] => ({
+  version: VERSION,
+  clusterName: config.clusterName,
+  nodeId: config.nodeId,
+  numbers: Object.fromEntries(sharedNumbersOf(config)),
+})
 
 const lackOf = (partialLogs: number): string | undefined =>
   partialLogs === 0

@@ -119,4 +119,4 @@ export class IndependentGroups implements LogGroups {
   }
 }
 
-const directoryOf = (log: number): string => `${LOGS_DIRECTORY}/${log}`
+export const directoryOf = (log: number): string => `${LOGS_DIRECTORY}/${log}`

@@ -90,6 +90,10 @@ async function main(command: Command): Promise<void> {
       const work = command.isCheck ? checkBackup(command.backup) : restoreNode(command.backup, load(command), crash)
       return process.exit(await finished(work))
     }
+    case 'archive-restore':
+      return process.exit(
+        await finished((await import('./archive-restore.ts')).restoreFromArchives(command, load(command), process.env, crash)),
+      )
     case 'message': {
       const { openMessageShell } = await import('./message-shell.ts')
       const shell = openMessageShell(process)
@@ -114,7 +118,8 @@ async function hash(form: PasswordForm): Promise<boolean> {
 /** The exit code of work that ends with something to say. */
 async function finished(work: Promise<string>): Promise<number> {
   try {
-    process.stdout.write(await work)
+    const text = await work
+    await new Promise((resolve) => process.stdout.write(text, resolve))
     return EXIT.clean
   } catch (error) {
     if (!isPlatformError(error)) throw error

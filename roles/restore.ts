@@ -46,14 +46,14 @@ export async function restoreNode(file: string, loaded: LoadedConfig, crash: (re
 const shown = (contents: unknown): string => recordText(contents, new NodeClock().realtime())
 
 /** The other nodes of a cluster begin empty and join: with the first one they would have a history of their own. */
-function requireFirst({ metaAddrs, nodeId, join }: Config): void {
+export function requireFirst({ metaAddrs, nodeId, join }: Config): void {
   const others = metaAddrs.map(({ node }) => node).filter((node) => node !== nodeId)
   if (!join && others.length === 0) return
   const text = `a backup is restored to one node, which others join later: ${join ? 'set join = false' : `leave node ${others.join(', ')} out of meta_addrs`}`
   throw new PlatformError(ERROR_CODES.configInvalid, text)
 }
 
-function withNumbersOf({ numbers }: BackupHead, loaded: LoadedConfig): Config {
+export function withNumbersOf({ numbers }: BackupHead, loaded: LoadedConfig): Config {
   const given = new Map(Object.entries(numbers))
   const { config } = withSharedNumbers(loaded, given, 'the backup')
   const different = disagreement(sharedNumbersOf(config), given)

@@ -28,11 +28,11 @@ import type { ClusterSide } from '#protocol'
 import type { EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaHoldings } from '#raft'
 import { AllNodes, type JoinOffice } from '#server'
 import { composeAdmin, type NodeView } from '../admin.ts'
-import { backupsOf } from '../backup-source.ts'
 import { GROUP } from '../group-ids.ts'
 import { composeHealth } from '../health.ts'
 import { scrubbedPlaces } from '../scrubbed-places.ts'
 import { type ArchiveParts, archiveOptions } from './archives.ts'
+import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingParts, viewOf } from './messaging.ts'
 import { administered, composeMeta, dropLog, keptLog, membersOf } from './meta.ts'
@@ -126,7 +126,8 @@ export function composeMember(
   const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, standing })
   const shown = viewOf(view, host, messaging.connections)
   const health = composeHealth(ports, config, alarms, nodes, shown, host)
-  const routes = [...messaging.routes, ...service.routes(), ...backupsOf(ports, config, host, engine), ...health.routes]
+  const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
+  const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
   const tokens = new UsedTokens(clock, service.tables)
   joins?.open(tokens)
@@ -140,6 +141,7 @@ export function composeMember(
     ...placement.early,
     ...starting,
     service.waitedForBy(starting),
+    ...backups.components,
     handingOver(host),
     ...(workers === undefined ? [] : [workers.component((ended) => bury(ended, standing, placement))]),
   ]

@@ -9,10 +9,10 @@ import { FileLogStore, MemoryLogStore, PatientDisk, PatientKv, PeerCopies, RaftH
 import { AllNodes } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../admin.ts'
-import { backupsOf } from '../backup-source.ts'
 import { GROUP } from '../group-ids.ts'
 import { composeHealth } from '../health.ts'
 import { archiveOptions, type NodeArchives } from './archives.ts'
+import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { type ClusterParts, composeMember } from './member.ts'
 import { composeMessaging, viewOf } from './messaging.ts'
@@ -26,7 +26,7 @@ const WAL_FILES = 4
 const WAL_FILE_BYTES_MAX = 64 * 1024 * 1024
 
 /** Directory of the logs of type segment. */
-const SEGMENT_DIRECTORY = 'segments'
+export const SEGMENT_DIRECTORY = 'segments'
 
 /** `cluster` is there when the configuration names other nodes. */
 export function composeNode(
@@ -72,7 +72,8 @@ export function composeNode(
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms)
   const shown = viewOf(view, host, messaging.connections)
   const health = composeHealth(ports, config, alarms, nodes, shown, host)
-  const routes = [...messaging.routes, ...meta.routes(), ...backupsOf(ports, config, host, engine), ...health.routes]
+  const backups = composeBackups(ports, config, host, engine, archives, nodes)
+  const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]
   const { server, access } = composeAdmin(ports, config, shown, nodes, meta.tables, routes, messaging)
-  return [spare, archives, ...server, host, meta, ...access, ...messaging.components, ...health.components]
+  return [spare, archives, ...server, host, meta, ...access, ...messaging.components, ...backups.components, ...health.components]
 }

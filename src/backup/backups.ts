@@ -3,14 +3,16 @@
 import { assert } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { pagesOf } from '#base/kv-pages'
 import type { Clock } from '#base/port/clock'
-import type { Kv, KvIterator, KvPair } from '#base/port/kv'
+import type { Kv, KvIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { formatRfc3339 } from '#base/rfc3339'
 import type { CopiedFile, NodeCopy } from '#raft'
-import { type BackupHead, BackupWriter, encodePairs } from './backup-format.ts'
+import { type BackupHead, BackupWriter } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
 import type { Census } from './census.ts'
+import { Pace, pairRecords, RECORD_BYTES } from './paced-records.ts'
 
 /** What a backup is made of. */
 export interface BackupSource {
@@ -34,14 +36,8 @@ export interface Backup {
 
 type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Logger }
 
-const PAIRS = 64
-const RECORD_BYTES = 256 * 1024
 /** Below every key, and above: a key begins with the letter of its layer. */
 const ALL = { gte: Buffer.of(0), lt: Buffer.of(0xff) }
-/** For each part of the time that a backup takes, so many are left to others. */
-const REST = 2
-/** Rests that are shorter are put together. */
-const REST_MS_MIN = 5
 
 export class Backups {
   readonly #ports: BackupPorts
@@ -98,7 +94,7 @@ export class Backups {
     const census = openCensus()
     try {
       yield writer.begin({ ...about, createdAt })
-      yield* this.#readPairs(view, writer, census)
+      yield* pairRecords(this.#ports.clock, pagesOf(view), writer, census)
       for (const file of files) yield* this.#readFile(file, writer)
       yield writer.json('contents', { ...about, createdAt, ...census.result() })
       yield writer.end()
@@ -106,27 +102,6 @@ export class Backups {
       this.#ports.logger.log('error', 'a backup was broken off', { reason: messageOf(error) })
       yield Buffer.concat(writer.record('failure', Buffer.from(messageOf(error))))
     }
-  }
-
-  async *#readPairs(view: KvIterator, writer: BackupWriter, census: Census): AsyncGenerator<Buffer, void> {
-    const pace = new Pace(this.#ports.clock)
-    let pairs: KvPair[] = []
-    let bytes = 0
-    for (let page = await view.next(PAIRS); page.length > 0; page = await view.next(PAIRS)) {
-      for (const pair of page) {
-        census.count(pair)
-        pairs.push(pair)
-        bytes += pair.key.length + pair.value.length
-      }
-      if (bytes < RECORD_BYTES) continue
-      const record = writer.record('pairs', encodePairs(pairs))
-      pairs = []
-      bytes = 0
-      await pace.rest()
-      yield* record
-      pace.begin()
-    }
-    yield* writer.record('pairs', encodePairs(pairs))
   }
 
   async *#readFile({ path, size, read }: CopiedFile, writer: BackupWriter): AsyncGenerator<Buffer, void> {
@@ -141,29 +116,5 @@ export class Backups {
       await pace.rest()
       yield* record
     }
-  }
-}
-
-/** Leaves most of the time of the loop to others, whoever reads the backup. */
-class Pace {
-  readonly #clock: Clock
-  #begunMs: number
-  #owedMs = 0
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-    this.#begunMs = clock.monotonic()
-  }
-
-  begin(): void {
-    this.#begunMs = this.#clock.monotonic()
-  }
-
-  async rest(): Promise<void> {
-    this.#owedMs += REST * (this.#clock.monotonic() - this.#begunMs)
-    if (this.#owedMs < REST_MS_MIN) return
-    const restMs = this.#owedMs
-    this.#owedMs = 0
-    await new Promise<void>((resolve) => this.#clock.after(restMs, resolve))
   }
 }

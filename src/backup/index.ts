@@ -1,7 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Backups, as roles compose them.
+
+export { type ArchivesOfNode, archiveRoutes } from './admin/archives-admin.ts'
 export { backupRoutes } from './admin/backup-admin.ts'
 export { type BackupHead, contentsOf } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
 export type { Census } from './census.ts'
-export { type RestoreTarget, refuseUnfinished, restoreBackup } from './restore.ts'
+export { type RestoreTarget, refuseUnfinished, requireEmpty, restoreBackup } from './restore.ts'
+export {
+  chooseCluster,
+  describeCluster,
+  type FoundCluster,
+  findClusters,
+  type SnapshotSurvey,
+  snapshotPairs,
+} from './snapshot/found-clusters.ts'
+export { type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
+export { Snapshots } from './snapshot/snapshots.ts'

@@ -34,27 +34,36 @@ export interface RestoreTarget {
 /** Rejects with dataDamaged when a restore into this directory has not come to its end. */
 export async function refuseUnfinished(disk: Disk): Promise<void> {
   if (!(await disk.exists(MARKER))) return
-  const text = `a restore into ${disk.fullPath('')} was broken off: give the command robustmq restore again`
+  const text = `a restore into ${disk.fullPath('')} was broken off: give the command robustmq restore again, or robustmq ctl archive restore`
   throw new PlatformError(ERROR_CODES.dataDamaged, text)
 }
 
 /** Resolves with what the backup holds. Rejects with conflict when there is data, and with dataDamaged for a backup that is not whole; then the directory is as before. */
-export async function restoreBackup(ports: RestorePorts, target: RestoreTarget, chunks: AsyncIterable<Buffer>): Promise<unknown> {
-  const { disk } = ports
+export function restoreBackup(ports: RestorePorts, target: RestoreTarget, chunks: AsyncIterable<Buffer>): Promise<unknown> {
+  return fillEmpty(ports.disk, () => new Restore(ports, target).run(chunks))
+}
+
+/** Lets `fill` write into the data directory, under the marker. Rejects with conflict when there is data, and as `fill` does; then the directory is as before. */
+export async function fillEmpty<Result>(disk: Disk, fill: () => Promise<Result>): Promise<Result> {
+  await requireEmpty(disk)
   if (await disk.exists(MARKER)) await removeAll(disk)
-  else if (await hasData(disk))
-    throw new PlatformError(ERROR_CODES.conflict, `${disk.fullPath('')} holds data already: a backup is restored into an empty data_path`)
   else await (await disk.open(MARKER, 'create')).close()
   await disk.syncDirectory('')
   try {
-    const contents = await new Restore(ports, target).run(chunks)
+    const result = await fill()
     await removeMarker(disk)
-    return contents
+    return result
   } catch (error) {
     await removeAll(disk)
     await removeMarker(disk)
     throw error
   }
+}
+
+/** Rejects with conflict when the directory has data, other than that of a restore which was broken off. */
+export async function requireEmpty(disk: Disk): Promise<void> {
+  if ((await disk.exists(MARKER)) || !(await hasData(disk))) return
+  throw new PlatformError(ERROR_CODES.conflict, `${disk.fullPath('')} holds data already: a backup is restored into an empty data_path`)
 }
 
 class Restore {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operator's commands, as roles see them.
 export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
+export { type ArchiveRestoreOrder, archiveRestoreOrder } from './admin/archive-restore-order.ts'
 export { nounOf } from './admin/command-line.ts'
 export { commandLineOf } from './admin/help.ts'
 export type { ConfiguredNode, HttpOutcome, HttpRequest, Shell } from './admin/shell.ts'

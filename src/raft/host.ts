@@ -290,9 +290,15 @@ export class RaftHost implements Component {
     return { damaged, verified }
   }
 
-  /** Resolves when all that was committed at the time of the call is applied here, and in the store. Rejects as `readIndex` of the groups does. */
-  async catchUp(): Promise<void> {
-    const groups = this.#lanes.flatMap((lane) => (lane.openStore?.hold === undefined ? [] : [...lane.groups.values()]))
+  /** Whether this node leads the group, and has applied all entries of earlier terms. */
+  leads(id: GroupId): boolean {
+    return this.#lanes.some(({ groups }) => groups.get(id)?.leads === true)
+  }
+
+  /** Resolves when all that was committed to the groups at the time of the call is applied here, and in the store. Rejects as their `readIndex` does. */
+  async catchUp(isWanted: (id: GroupId) => boolean = () => true): Promise<void> {
+    const stored = this.#lanes.flatMap((lane) => (lane.openStore?.hold === undefined ? [] : [...lane.groups.values()]))
+    const groups = stored.filter(({ id }) => isWanted(id))
     await Promise.all(groups.map((group) => group.readIndex()))
     await Promise.all(groups.map((group) => group.machine.persist()))
   }

@@ -1,15 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes a copied log that of a cluster of its own: one node is the only member of all groups, whoever belonged to them before. For logs that no node uses.
-import { must } from '#base/assert'
+import { assert, must } from '#base/assert'
 import { type ConfChange, changedConf, encodeConfChange, isJoint, LEAVE_JOINT, membersOf } from './core/conf-change.ts'
 import { Membership } from './core/membership.ts'
-import { type ConfState, type Entry, NODE_NONE, type NodeId } from './core/message.ts'
+import { CONF_NONE, type ConfState, type Entry, type GroupId, type LogIndex, NODE_NONE, type NodeId } from './core/message.ts'
 import type { GroupWrite, LogStore, RecoveredGroup } from './log-store.ts'
 
 /** Opens the store and closes it. What other members had not confirmed is committed, too: nobody else will. Rejects as `LogStore.open` and `write` do. */
 export async function makeSoleMember(store: LogStore, node: NodeId): Promise<void> {
   const writes = (await store.open()).flatMap((recovered) => takeOver(recovered, node))
   if (writes.length > 0) await store.write(writes, { sync: true })
+  await store.close()
+}
+
+/**
+ * Gives states that have come without their logs an empty log each, with this node as the only member. `applied`: the index that the state of each group has come to. It is
+ * above 0, so a member that joins later is sent the state. Opens the store, which must be empty, and closes it.
+ */
+export async function beginLogs(store: LogStore, node: NodeId, applied: ReadonlyMap<GroupId, LogIndex>): Promise<void> {
+  const term = 1
+  const conf = { ...CONF_NONE, voters: [node] }
+  const writes = [...applied].map(([group, index]): GroupWrite => {
+    assert(index > 0, 'a state without a log has applied something')
+    return { group, entries: [], hardState: { term, vote: NODE_NONE, commit: index }, start: { index, term, conf } }
+  })
+  await store.open()
+  await store.write(writes, { sync: true })
   await store.close()
 }
 

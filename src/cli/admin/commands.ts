@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // All commands of `robustmq ctl`, but for those about the cluster.
 import { ACCESS_COMMANDS } from './access-commands.ts'
+import { ARCHIVE_COMMANDS } from './archive-commands.ts'
 import {
   CLIENT_COMMANDS,
   DIAGNOSIS_COMMANDS,
@@ -36,6 +37,7 @@ export const COMMANDS: readonly Command[] = [
   ...ACCESS_COMMANDS,
   ...MESSAGE_COMMANDS,
   ...STORAGE_COMMANDS,
+  ...ARCHIVE_COMMANDS,
   ...TRAFFIC_COMMANDS,
   ...KAFKA_COMMANDS,
   ...SCHEMA_COMMANDS,

@@ -27,6 +27,7 @@ export const NODE_PARTS = Object.freeze([
   'kafkaBrokers',
   'kafkaGroups',
   'kafkaPartitions',
+  'archives',
 ] as const)
 export type NodePart = (typeof NODE_PARTS)[number]
 

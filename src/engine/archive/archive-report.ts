@@ -2,9 +2,11 @@
 // What operators see of the archives, as one node knows them.
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
+import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { ArchiveFailure } from './archive-access.ts'
 import type { ArchiveContext } from './archive-context.ts'
+import type { Packing } from './write/packing.ts'
 
 export interface ArchiveReport {
   readonly name: string
@@ -16,6 +18,8 @@ export interface ArchiveReport {
   readonly records: number
   /** Append time of the oldest record that waits for its pack in a log that this node leads, ms since 1970. */
   readonly waitingSinceMs: number | undefined
+  /** Of the records that wait there, up to one pack for each log. */
+  readonly waitingBytes: number
   readonly failures: readonly ArchiveFailure[]
   /** Names of the packs that this node has found missing or damaged. */
   readonly damaged: readonly string[]
@@ -23,7 +27,7 @@ export interface ArchiveReport {
 
 export function reportArchives(
   { archives, access, logs }: ArchiveContext,
-  waitingSinceMs: (series: Series) => number | undefined,
+  packing: Pick<Packing, 'waitingSinceMs' | 'waitingBytes'>,
 ): readonly ArchiveReport[] {
   const byName = new Map<string, Series[]>(archives.all().map(({ name }) => [name, []]))
   for (const { machine } of logs.all)
@@ -33,7 +37,7 @@ export function reportArchives(
     }
   return [...byName].map(([name, all]) => {
     const sum = (of: 'packs' | 'bytes' | 'records'): number => all.reduce((count, { progress }) => count + progress[of], 0)
-    const sinceMs = all.reduce((ms, series) => Math.min(ms, waitingSinceMs(series) ?? ms), Number.POSITIVE_INFINITY)
+    const sinceMs = all.reduce((ms, series) => Math.min(ms, packing.waitingSinceMs(series) ?? ms), Number.POSITIVE_INFINITY)
     return {
       name,
       isConfigured: archives.get(name) !== undefined,
@@ -41,10 +45,23 @@ export function reportArchives(
       bytes: sum('bytes'),
       records: sum('records'),
       waitingSinceMs: Number.isFinite(sinceMs) ? sinceMs : undefined,
+      waitingBytes: all.reduce((bytes, series) => bytes + packing.waitingBytes(series), 0),
       failures: access.failures.filter(({ archive }) => archive === name),
       damaged: access.damaged.filter(({ series }) => series.archive === name).map(({ pack }) => pack.name),
     }
   })
+}
+
+/** Costs a look into the store for each series that has packs. */
+export async function oldestIn({ kv, logs }: ArchiveContext, name: string): Promise<number | undefined> {
+  let oldestMs: number | undefined
+  for (const { machine } of logs.all)
+    for (const { id, archive, progress } of machine.archive.series) {
+      if (archive !== name || progress.packs === 0) continue
+      const [pack] = await new PackList(kv, machine).after(id, progress.start, 1)
+      if (pack !== undefined) oldestMs = Math.min(oldestMs ?? pack.oldestMs, pack.oldestMs)
+    }
+  return oldestMs
 }
 
 /** Since the start of the node. */

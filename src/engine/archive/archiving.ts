@@ -17,7 +17,7 @@ import { ArchiveAccess } from './archive-access.ts'
 import type { ArchiveContext, ArchivedLogs } from './archive-context.ts'
 import { ArchiveOwner } from './archive-owner.ts'
 import { ArchivePlan, type TopicArchiving } from './archive-plan.ts'
-import { type ArchiveReport, registerArchiveGauges, reportArchives } from './archive-report.ts'
+import { type ArchiveReport, oldestIn, registerArchiveGauges, reportArchives } from './archive-report.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
 import { PackReader } from './pack/pack-reader.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
@@ -139,7 +139,21 @@ export class Archiving {
   }
 
   report(): readonly ArchiveReport[] {
-    return reportArchives(this.#context, (series) => this.#packing.waitingSinceMs(series))
+    return reportArchives(this.#context, this.#packing)
+  }
+
+  /** Append time of the oldest record in an archive; undefined when it has none. */
+  oldestMs(archive: string): Promise<number | undefined> {
+    return oldestIn(this.#context, archive)
+  }
+
+  /** A number that changes when a log begins or forgets a series in the archive; undefined while no log has one there. */
+  seriesMark(archive: string): number | undefined {
+    let mark: number | undefined
+    for (const { machine } of this.#context.logs.all)
+      for (const series of machine.archive.series)
+        if (series.archive === archive) mark = (Math.imul(mark ?? 1, 1_000_003) + Math.imul(machine.log, 8191) + series.id) | 0
+    return mark
   }
 
   warnings(): readonly string[] {

@@ -370,6 +370,8 @@ export function dueOf(key: Buffer): Due {
   }
 }
 
+export const groupOfKey = (key: Buffer): number => key.readUInt32BE(1)
+
 export const uidOfHolder = (key: Buffer): number => Number(key.readBigUInt64BE(PREFIX_BYTES))
 
 /** The last part of a cursor's key. */

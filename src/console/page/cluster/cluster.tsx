@@ -7,15 +7,18 @@ import { formatCount } from '../../part/format.ts'
 import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
 import { NodeCards } from '../overview/nodes.tsx'
 import { may, type PageProps } from '../page.ts'
+import { Archives } from './archives.tsx'
 import { Logs } from './logs.tsx'
 
 const TABS = [
   ['groups', 'Nodes and groups'],
   ['logs', 'Message logs'],
+  ['archives', 'Archives'],
 ] as const
 
 export function ClusterPage(props: PageProps) {
   const { query } = props.place
+  const tab = tabIn(query, TABS)
   const acting = useActing(() => undefined)
   const backUp = (): Promise<void> =>
     acting.act(() => props.api.download('/backup'), 'The backup is among your downloads: robustmq restore reads it.')
@@ -30,7 +33,9 @@ export function ClusterPage(props: PageProps) {
       </Title>
       <Outcome of={acting} />
       <Tabs section="cluster" place={query} tabs={TABS} />
-      {tabIn(query, TABS) === 'logs' ? <Logs api={props.api} /> : <Groups api={props.api} />}
+      {tab === 'groups' && <Groups api={props.api} />}
+      {tab === 'logs' && <Logs api={props.api} />}
+      {tab === 'archives' && <Archives api={props.api} />}
     </>
   )
 }

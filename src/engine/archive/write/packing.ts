@@ -53,6 +53,11 @@ export class Packing {
     return this.#works.get(series)?.backlog.first?.timeMs
   }
 
+  /** Of the records that wait for the next pack of the series; those behind a full pack are not counted. */
+  waitingBytes(series: Series): number {
+    return this.#works.get(series)?.backlog.bytes ?? 0
+  }
+
   /** What a log has before `to` is packed without waiting for more, if it is led here. */
   urge(stripe: Stripe, to: Position): void {
     for (const series of stripe.leading ? stripe.machine.archive.series : []) {

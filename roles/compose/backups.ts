@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a lost cluster can be made from again: backups, and snapshots in archives. With them, what operators see of the archives.
+import { type ArchivesOfNode, archiveRoutes, Snapshots } from '#backup'
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import type { KvPair } from '#base/port/kv'
+import type { Ports } from '#base/port/ports'
+import type { EveryNode } from '#contract/client/every-node'
+import type { ApiRoute } from '#contract/http/route'
+import { type EngineService, logTablePairs } from '#engine'
+import { MetaCensus, metaPairs } from '#meta'
+import type { RaftHost } from '#raft'
+import { aboutNode, backupsOf } from '../backup-source.ts'
+import { GROUP } from '../group-ids.ts'
+import type { NodeArchives } from './archives.ts'
+
+export interface BackupParts {
+  readonly components: readonly Component[]
+  readonly routes: readonly ApiRoute[]
+}
+
+/** Any node answers the routes. One that keeps records has the metadata and the tables of all logs, and writes snapshots while it leads log 0. */
+export function composeBackups(
+  ports: Ports,
+  config: Config,
+  host: RaftHost,
+  engine: EngineService | undefined,
+  archives: NodeArchives,
+  nodes: EveryNode,
+): BackupParts {
+  const archiving = engine?.archives
+  if (archiving === undefined) return { components: [], routes: archiveRoutes(nodes, undefined) }
+  const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, archives, {
+    about: aboutNode(config),
+    isWriter: () => host.leads(GROUP.log),
+    owner: () => archiving.owner(),
+    seriesMark: (archive) => archiving.seriesMark(archive),
+    pairs: () => pairsOf(ports, host),
+    census: () => new MetaCensus(),
+  })
+  const own: ArchivesOfNode = {
+    list: () =>
+      Promise.all(
+        archiving.report().map(async (report) => ({
+          ...report,
+          description: archives.describe(report.name),
+          oldestMs: await archiving.oldestMs(report.name),
+          failures: report.failures.map(({ work, reason }) => `${work} fails: ${reason}`),
+          snapshots: snapshots.report(report.name),
+        })),
+      ),
+    pack: (withinMs) => archiving.packNow(withinMs),
+    snapshot: () => snapshots.writeNow(),
+  }
+  return { components: [snapshots], routes: [...backupsOf(ports, config, host, engine), ...archiveRoutes(nodes, own)] }
+}
+
+/** The logs come last: then they end behind every cursor, committed offset and retained message of the metadata. */
+async function* pairsOf({ kv }: Ports, host: RaftHost): AsyncGenerator<readonly KvPair[], void> {
+  yield* metaPairs(kv, GROUP, (from, to) => host.catchUp((id) => id >= from && id < to))
+  await host.catchUp((id) => id >= GROUP.log)
+  yield* logTablePairs(kv)
+}

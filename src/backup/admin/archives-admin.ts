@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes about the archives, put together from what each node that keeps records knows of them.
+import { z } from 'zod'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { formatRfc3339 } from '#base/rfc3339'
+import type { EveryNode } from '#contract/client/every-node'
+import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
+import type { SnapshotReport } from '../snapshot/snapshots.ts'
+
+/** An archive as one node knows it. Times are ms since 1970. */
+export interface ArchiveOfNode {
+  readonly name: string
+  /** Undefined when logs name the archive and the configuration of the node does not. */
+  readonly description: { readonly type: string; readonly place: string } | undefined
+  readonly packs: number
+  readonly bytes: number
+  readonly records: number
+  readonly oldestMs: number | undefined
+  /** Of the logs that the node leads. */
+  readonly waitingBytes: number
+  readonly waitingSinceMs: number | undefined
+  /** Why calls fail. */
+  readonly failures: readonly string[]
+  /** Names of packs. */
+  readonly damaged: readonly string[]
+  readonly snapshots: SnapshotReport | undefined
+}
+
+export interface ArchivesOfNode {
+  list(): Promise<readonly ArchiveOfNode[]>
+  /** Packs what waits in the logs that the node leads. Rejects with notReady when that is not done in time. */
+  pack(withinMs: number): Promise<void>
+  /** False when another node writes the snapshots. */
+  snapshot(): Promise<boolean>
+}
+
+/** Together less than the minute for which clients of the API wait. */
+const PACK_MS = 25_000
+const SNAPSHOT_MS = 25_000
+const ANSWER_MS = 2_000
+
+const COUNT = z.number().int()
+const ARCHIVE = z
+  .object({
+    name: z.string(),
+    type: z.string().optional(),
+    place: z.string().optional().describe('Where it is, without secrets.'),
+    state: z.enum(['ok', 'failing', 'damaged', 'unconfigured']).describe('The worst on any node; `error` says more.'),
+    error: z.string().optional(),
+    packs: COUNT,
+    bytes: COUNT,
+    messages: COUNT,
+    oldestAt: TIME.optional().describe('When its oldest message was stored.'),
+    waitingBytes: COUNT.describe('Messages that wait for their pack take at least so many bytes: up to one pack is counted for each log.'),
+    waitingSince: TIME.optional().describe('When the oldest of them was stored.'),
+    snapshotAt: TIME.optional().describe('Time of the last snapshot.'),
+    snapshotBytes: COUNT.optional(),
+  })
+  .meta({ id: 'Archive' })
+const LIST = z.object({ data: z.array(ARCHIVE), meta: z.object(MISSING_NODES) })
+
+type Seen = ArchiveOfNode & { readonly node: number }
+
+/** `own`: undefined on a node that keeps no records. */
+export function archiveRoutes(nodes: EveryNode, own: ArchivesOfNode | undefined): readonly ApiRoute[] {
+  const part = nodes.share('archives', {
+    list: async () => (await own?.list()) ?? [],
+    pack: (withinMs: number) => outcomeOf(async () => await own?.pack(withinMs)),
+    snapshot: () => outcomeOf(async () => await own?.snapshot()),
+  })
+  const list = async (): Promise<z.input<typeof LIST>> => {
+    const { answers, missing } = await part.all('list', [])
+    const seen = answers.flatMap(({ node, value }) => value.map((archive) => ({ ...archive, node })))
+    const names = [...new Set(seen.map(({ name }) => name))].sort()
+    return { data: names.map((name) => shownOf(seen.filter((archive) => archive.name === name))), meta: missingIn(missing) }
+  }
+  const snapshot = async (): Promise<z.input<typeof LIST>> => {
+    if ((await list()).data.length === 0) throw new PlatformError(ERROR_CODES.notFound, 'no node has an [[archive]] table')
+    // A node that is missing leads no log for long. If it did lead one, the snapshot fails, or the answer shows what waits.
+    const packed = await part.all('pack', [PACK_MS], { withinMs: PACK_MS + ANSWER_MS })
+    const written = await part.all('snapshot', [], { withinMs: SNAPSHOT_MS })
+    const problems = [...packed.answers, ...written.answers].flatMap(({ node, value: { problem } }) =>
+      problem === undefined ? [] : [`node ${node}: ${problem}`],
+    )
+    if (problems.length === 0 && !written.answers.some(({ value }) => value.result === true))
+      problems.push('no node has said that it wrote a snapshot; one may still be writing it, or leaders have changed')
+    if (problems.length > 0)
+      throw new PlatformError(ERROR_CODES.notReady, `the archives do not have everything yet: ${problems.join('; ')}`)
+    return await list()
+  }
+  const common = { tag: 'Storage', reply: LIST }
+  return [
+    route({ ...common, method: 'get', path: '/archives', summary: 'List the archives, as all nodes know them', role: 'viewer' }, list),
+    route(
+      {
+        ...common,
+        method: 'post',
+        path: '/archives/snapshot',
+        summary: 'Pack all messages that wait, and write a snapshot to every archive',
+        role: 'admin',
+        failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
+      },
+      snapshot,
+    ),
+  ]
+}
+
+/** A rejection with notReady would count as the silence of a node, and its reason would be lost. */
+async function outcomeOf<Result>(work: () => Promise<Result>): Promise<{ readonly result?: Result; readonly problem?: string }> {
+  try {
+    return { result: await work() }
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return { problem: error.message }
+  }
+}
+
+function shownOf(seen: readonly Seen[]): z.input<typeof ARCHIVE> {
+  const { name, packs, bytes, records, oldestMs } = seen.reduce((most, one) => (one.packs > most.packs ? one : most))
+  const last = seen.find(({ snapshots }) => snapshots?.last !== undefined)?.snapshots?.last
+  const waiting = seen.flatMap(({ waitingSinceMs }) => waitingSinceMs ?? [])
+  return {
+    name,
+    ...seen.find(({ description }) => description !== undefined)?.description,
+    ...stateOf(seen),
+    packs,
+    bytes,
+    messages: records,
+    ...(oldestMs !== undefined && { oldestAt: formatRfc3339(oldestMs) }),
+    waitingBytes: seen.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0),
+    ...(waiting.length > 0 && { waitingSince: formatRfc3339(Math.min(...waiting)) }),
+    ...(last !== undefined && { snapshotAt: formatRfc3339(last.createdAtMs), snapshotBytes: last.bytes }),
+  }
+}
+
+function stateOf(seen: readonly Seen[]): Pick<z.input<typeof ARCHIVE>, 'state' | 'error'> {
+  for (const { node, damaged } of seen)
+    if (damaged.length > 0) return { state: 'damaged', error: `node ${node}: ${damaged[0]} is missing or damaged` }
+  for (const { node, description } of seen)
+    if (description === undefined) return { state: 'unconfigured', error: `node ${node} has no [[archive]] table of this name` }
+  for (const { node, failures, snapshots } of seen) {
+    const reason = failures[0] ?? snapshots?.failure
+    if (reason !== undefined) return { state: 'failing', error: `node ${node}: ${reason}` }
+  }
+  return { state: 'ok' }
+}

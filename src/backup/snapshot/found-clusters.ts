@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which clusters have written to some archives, the newest sound snapshot of each, and which of the clusters is meant. Only reads.
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { KvPair } from '#base/port/kv'
+import { formatRfc3339 } from '#base/rfc3339'
+import type { Archive } from '#contract/client/pack-store'
+import { type BackupHead, decodePairs, readBackup } from '../backup-format.ts'
+import { formatSnapshotName, listOwners, listSnapshots, type StoredSnapshot, snapshotChunks } from './stored-snapshots.ts'
+
+type Place = Pick<Archive, 'name' | 'store'>
+
+export interface PlacedSnapshot {
+  readonly archive: Place
+  readonly stored: StoredSnapshot
+}
+
+/** Is shown all pairs of one snapshot. */
+export interface SnapshotSurvey {
+  take(pair: KvPair): void
+  /** The clusters that have made the packs which the snapshot lists. */
+  owners(): ReadonlySet<string>
+}
+
+/** One of which every byte has been verified. */
+export interface SoundSnapshot<Survey> extends PlacedSnapshot {
+  readonly head: BackupHead
+  readonly contents: Readonly<Record<string, unknown>>
+  readonly survey: Survey
+}
+
+export interface FoundCluster<Survey> {
+  readonly owner: string
+  /** The complete ones in all archives, the newest first. */
+  readonly snapshots: readonly PlacedSnapshot[]
+  /** Undefined when there is none, or all are damaged. */
+  readonly newest: SoundSnapshot<Survey> | undefined
+  /** What is wrong with those that are newer, a sentence for each. */
+  readonly damage: readonly string[]
+}
+
+/** `wanted`: the owner of one cluster; undefined for all. Rejects with notFound when there is none, and as the stores do. */
+export async function findClusters<Survey extends SnapshotSurvey>(
+  archives: readonly Place[],
+  wanted: string | undefined,
+  openSurvey: () => Survey,
+): Promise<readonly FoundCluster<Survey>[]> {
+  const all = new Set<string>()
+  for (const { store } of archives) for (const owner of await listOwners(store)) all.add(owner)
+  const names = archives.map(({ name }) => name).join(', ')
+  if (all.size === 0) throw new PlatformError(ERROR_CODES.notFound, `no cluster has written to archive ${names}`)
+  if (wanted !== undefined && !all.has(wanted))
+    throw new PlatformError(ERROR_CODES.notFound, `archive ${names} has no cluster ${wanted}, but ${[...all].join(', ')}`)
+  const clusters: FoundCluster<Survey>[] = []
+  for (const owner of wanted === undefined ? all : [wanted]) {
+    const snapshots = await completeSnapshots(archives, owner)
+    clusters.push({ owner, snapshots, ...(await newestSound(snapshots, openSurvey)) })
+  }
+  return clusters
+}
+
+/**
+ * The one cluster that is left when those are passed over which a restored cluster has succeeded. A cluster that went on beside its restored copy has not been succeeded.
+ * Throws configInvalid, with a list, when several are left.
+ */
+export function chooseCluster<Survey extends SnapshotSurvey>(clusters: readonly FoundCluster<Survey>[]): FoundCluster<Survey> {
+  const [only, ...others] = clusters.filter((cluster) => !clusters.some((other) => succeeds(other, cluster)))
+  if (only !== undefined && others.length === 0) return only
+  const lines = clusters.map((cluster) => `\n  ${describeCluster(cluster)}`).join('')
+  throw new PlatformError(ERROR_CODES.configInvalid, `several clusters have written here; name one with --cluster:${lines}`)
+}
+
+export function describeCluster({ owner, snapshots, newest }: FoundCluster<unknown>): string {
+  const times = snapshots.map(({ stored }) => formatRfc3339(stored.createdAtMs))
+  const sessions = newest === undefined ? '' : `; ${newest.contents['sessions']} sessions`
+  return `${owner}: ${times.length === 0 ? 'no snapshot' : `snapshots of ${times.join(', ')}`}${sessions}`
+}
+
+/** The pairs of a snapshot. Throws dataDamaged, perhaps after some of them. */
+export async function* snapshotPairs({ archive, stored }: PlacedSnapshot): AsyncGenerator<readonly KvPair[], void> {
+  for await (const { kind, bytes } of readBackup(snapshotChunks(archive.store, stored))) if (kind === 'pairs') yield decodePairs(bytes)
+}
+
+function succeeds(later: FoundCluster<SnapshotSurvey>, earlier: FoundCluster<SnapshotSurvey>): boolean {
+  if (later === earlier || later.newest?.survey.owners().has(earlier.owner) !== true) return false
+  return (earlier.snapshots[0]?.stored.createdAtMs ?? 0) < (later.snapshots.at(-1)?.stored.createdAtMs ?? 0)
+}
+
+/** Those of one archive stay in the order of their numbers; between archives only the time can tell. */
+async function completeSnapshots(archives: readonly Place[], owner: string): Promise<readonly PlacedSnapshot[]> {
+  const lists: PlacedSnapshot[][] = []
+  for (const archive of archives) {
+    const all = await listSnapshots(archive.store, owner)
+    lists.push(all.filter(({ isComplete }) => isComplete).map((stored) => ({ archive, stored })))
+  }
+  const timeOf = (list: readonly PlacedSnapshot[]): number => list[0]?.stored.createdAtMs ?? -1
+  const merged: PlacedSnapshot[] = []
+  for (;;) {
+    const next = lists.sort((a, b) => timeOf(b) - timeOf(a))[0]?.shift()
+    if (next === undefined) return merged
+    merged.push(next)
+  }
+}
+
+async function newestSound<Survey extends SnapshotSurvey>(
+  snapshots: readonly PlacedSnapshot[],
+  openSurvey: () => Survey,
+): Promise<Pick<FoundCluster<Survey>, 'newest' | 'damage'>> {
+  const damage: string[] = []
+  for (const placed of snapshots) {
+    try {
+      return { newest: await verify(placed, openSurvey()), damage }
+    } catch (error) {
+      if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+      damage.push(`${formatSnapshotName(placed.stored)} in archive ${placed.archive.name} cannot be used: ${error.message}`)
+    }
+  }
+  return { newest: undefined, damage }
+}
+
+async function verify<Survey extends SnapshotSurvey>(placed: PlacedSnapshot, survey: Survey): Promise<SoundSnapshot<Survey>> {
+  let head: BackupHead | undefined
+  let contents: SoundSnapshot<Survey>['contents'] | undefined
+  for await (const { kind, bytes } of readBackup(snapshotChunks(placed.archive.store, placed.stored))) {
+    if (kind === 'head') head = JSON.parse(bytes.toString())
+    else if (kind === 'contents') contents = JSON.parse(bytes.toString())
+    else if (kind === 'pairs') for (const pair of decodePairs(bytes)) survey.take(pair)
+  }
+  if (head === undefined || contents === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, 'it is not complete')
+  return { ...placed, head, contents, survey }
+}

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Makes an empty data directory that of a node which has the states of a snapshot, with an empty Raft log behind each.
+import type { Kv, KvPair } from '#base/port/kv'
+import { beginLogs, FileLogStore, type GroupId, type LogIndex } from '#raft'
+import { fillEmpty, type RestorePorts } from '../restore.ts'
+
+export interface RestoredGroup {
+  readonly group: GroupId
+  readonly applied: LogIndex
+  /** Of its log, below the data path. */
+  readonly directory: string
+}
+
+export interface RestoredStates {
+  readonly nodeId: number
+  /** Gives the data its identity, and opens the store. */
+  open(): Promise<Kv>
+  readonly pages: AsyncIterable<readonly KvPair[]>
+  readonly groups: readonly RestoredGroup[]
+}
+
+/** Rejects with conflict when there is data, and as `pages` throws; then the directory is as before. */
+export function restoreStates({ disk, clock }: RestorePorts, { nodeId, open, pages, groups }: RestoredStates): Promise<void> {
+  return fillEmpty(disk, async () => {
+    const kv = await open()
+    try {
+      for await (const page of pages) await kv.write(page, { sync: false })
+      await kv.write([], { sync: true })
+    } finally {
+      await kv.close()
+    }
+    const stores = new Map<string, Map<GroupId, LogIndex>>()
+    for (const { group, applied, directory } of groups) stores.set(directory, (stores.get(directory) ?? new Map()).set(group, applied))
+    for (const [directory, applied] of stores) await beginLogs(new FileLogStore(disk, clock, { directory }), nodeId, applied)
+  })
+}

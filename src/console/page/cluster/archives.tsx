@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+// The archives: what they hold, what waits for them, and how old the last snapshot is.
+import type { AdminApi } from '../../api/admin-api.ts'
+import type { ListAnswer } from '../../api/answers.ts'
+import { usePolled } from '../../api/polled.ts'
+import { Failure } from '../../part/failure.tsx'
+import { formatBytes, formatCount, formatSince } from '../../part/format.ts'
+import { MissingNodes } from '../../part/missing-nodes.tsx'
+import { type Column, Table } from '../../part/table.tsx'
+
+interface Archive {
+  readonly name: string
+  readonly type?: string
+  readonly place?: string
+  readonly state: string
+  readonly error?: string
+  readonly packs: number
+  readonly bytes: number
+  readonly oldestAt?: string
+  readonly waitingBytes: number
+  readonly waitingSince?: string
+  readonly snapshotAt?: string
+}
+
+const ago = (time: string | undefined): string => (time === undefined ? 'none' : `${formatSince(time)} ago`)
+
+const COLUMNS: readonly Column<Archive>[] = [
+  { title: 'Archive', show: ({ name }) => name },
+  { title: 'Place', isWide: true, show: ({ type = '', place = '' }) => `${type} ${place}` },
+  { title: 'State', show: ({ state, error }) => (error === undefined ? state : <span class="bad">{error}</span>) },
+  { title: 'Packs', kind: 'number', isWide: true, show: ({ packs }) => formatCount(packs) },
+  { title: 'Size', kind: 'number', show: ({ bytes }) => formatBytes(bytes) },
+  { title: 'Oldest message', kind: 'number', isWide: true, show: ({ oldestAt }) => ago(oldestAt) },
+  {
+    title: 'Waiting',
+    kind: 'number',
+    isWide: true,
+    show: ({ waitingBytes, waitingSince }) =>
+      waitingSince === undefined ? '' : `${formatBytes(waitingBytes)}, for ${formatSince(waitingSince)}`,
+  },
+  { title: 'Snapshot', kind: 'number', show: ({ snapshotAt }) => ago(snapshotAt) },
+]
+
+export function Archives({ api }: { readonly api: AdminApi }) {
+  const { value, failure } = usePolled('archives', 5000, () => api.get<ListAnswer<Archive>>('/archives'))
+  return (
+    <>
+      <Failure of={failure} />
+      <MissingNodes nodes={value?.meta?.missingNodes} />
+      {value?.data.length === 0 && <p class="empty">No node has an [[archive]] table in its configuration.</p>}
+      {value !== undefined && value.data.length > 0 && (
+        <Table label="Archives" entries={value.data} keyOf={({ name }) => name} columns={COLUMNS} />
+      )}
+    </>
+  )
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a snapshot in an archive has of each log: its series and packs, its trim, its topics and its state, as pairs of the store. No records, and nothing about their writers:
+// sequences and producers of an hour ago would make a new cluster refuse what is new (D-952).
+import { readUint64 } from '#base/bytes'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { pagesOf } from '#base/kv-pages'
+import type { Kv, KvPair, KvRange } from '#base/port/kv'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archived/archive-keys.ts'
+import type { Pack } from '../../log/archived/pack.ts'
+import { Series, type SeriesDefinition, type SeriesProgress } from '../../log/archived/series.ts'
+import { decodeState, keysFromLog, LogKeys, logOfKey, topicNameOf } from '../../log/key-layout.ts'
+import { storedLogs } from '../../log/log-removal.ts'
+import { parsePackName } from '../pack-name.ts'
+
+export interface KnownSeries {
+  readonly definition: SeriesDefinition
+  progress: SeriesProgress
+  packs: Pack[]
+}
+
+/** One log, as a snapshot knows it. */
+export class KnownLog {
+  readonly log: LogId
+  readonly keys: LogKeys
+  readonly archiveKeys: ArchiveKeys
+  end: Position = 0
+  trim: Position = 0
+  nextSeries = 0
+  readonly series = new Map<number, KnownSeries>()
+  /** Topics that were removed, as they are stored. */
+  readonly hidden: KvPair[] = []
+  /** That had local records. */
+  readonly topics: string[] = []
+
+  constructor(log: LogId) {
+    this.log = log
+    this.keys = new LogKeys(log)
+    this.archiveKeys = new ArchiveKeys(log)
+  }
+}
+
+/** The pairs of all logs. The state of each is read after its packs, so its end is not before theirs. */
+export async function* logTablePairs(kv: Kv): AsyncGenerator<readonly KvPair[], void> {
+  for (const log of await storedLogs(kv, 0)) {
+    const keys = new LogKeys(log)
+    yield* pairsOf(kv, new ArchiveKeys(log).all)
+    yield* pairsOf(kv, keys.topics)
+    const wanted = [keys.trim, keys.state]
+    const values = await kv.getMany(wanted)
+    yield values.flatMap((value, at) => (value === undefined ? [] : [{ key: wanted[at] as Buffer, value }]))
+  }
+}
+
+/** Reads those pairs back, in the order in which they were written. */
+export class KnownLogs {
+  readonly logs = new Map<LogId, KnownLog>()
+  /** The clusters that have made the packs. */
+  readonly owners = new Set<string>()
+  readonly #range = keysFromLog(0)
+
+  /** Passes over pairs that are of no log. Throws dataDamaged and dataVersion. */
+  take(pair: KvPair): void {
+    const { key, value } = pair
+    if (!isWithin(key, this.#range)) return
+    const known = this.of(logOfKey(key))
+    if (isWithin(key, known.archiveKeys.all)) this.#takeArchived(known, pair)
+    else if (key.equals(known.keys.trim)) known.trim = readUint64(value, 0)
+    else if (key.equals(known.keys.state)) known.end = decodeState(value).end
+    else if (isWithin(key, known.keys.topics)) known.topics.push(topicNameOf(key))
+  }
+
+  /** A log of which the snapshot has nothing is empty. */
+  of(log: LogId): KnownLog {
+    const known = this.logs.get(log) ?? new KnownLog(log)
+    this.logs.set(log, known)
+    return known
+  }
+
+  #takeArchived(known: KnownLog, pair: KvPair): void {
+    const { key, value } = pair
+    const part = partOf(key)
+    if (part === PART.head) known.nextSeries = parseJson<{ readonly nextSeries: number }>(value).nextSeries
+    else if (part === PART.hidden) known.hidden.push(copyOf(pair))
+    else if (part === PART.definition) known.series.set(seriesOf(key), beginSeries(parseJson(value)))
+    else if (part === PART.progress) this.#series(known, key).progress = parseJson(value)
+    else if (part === PART.pack) {
+      const pack = parseJson<Pack>(value)
+      const owner = parsePackName(pack.name)?.owner
+      if (owner !== undefined) this.owners.add(owner)
+      this.#series(known, key).packs.push(pack)
+    }
+  }
+
+  #series({ log, series }: KnownLog, key: Buffer): KnownSeries {
+    const found = series.get(seriesOf(key))
+    if (found === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, `series ${seriesOf(key)} of log ${log} has no definition`)
+    return found
+  }
+}
+
+export const beginSeries = (definition: SeriesDefinition): KnownSeries => ({
+  definition,
+  progress: new Series(0, definition).progress,
+  packs: [],
+})
+
+async function* pairsOf(kv: Kv, range: KvRange): AsyncGenerator<readonly KvPair[], void> {
+  const view = kv.iterate(range)
+  try {
+    yield* pagesOf(view)
+  } finally {
+    await view.close()
+  }
+}
+
+const isWithin = (key: Buffer, { gte, lt }: KvRange): boolean => key.compare(gte) >= 0 && key.compare(lt) < 0
+
+/** A pair that is read is a view of a whole part of the snapshot. */
+const copyOf = ({ key, value }: KvPair): KvPair => ({ key: Buffer.from(key), value: Buffer.from(value) })

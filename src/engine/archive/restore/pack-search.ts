@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+// Brings the series of a snapshot up to what the archives hold now: packs that were made since are added, and those that are gone are struck out. Only reads.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { LogId } from '#contract/client/engine-client'
+import { objectsBelow } from '#contract/client/pack-listing'
+import type { Archive, PackStore } from '#contract/client/pack-store'
+import type { Pack } from '../../log/archived/pack.ts'
+import type { SelectionRule } from '../../log/archived/selection.ts'
+import { readPackHead } from '../pack/pack-head.ts'
+import { packsOf, parsePackName } from '../pack-name.ts'
+import { beginSeries, type KnownLog, type KnownLogs } from './log-tables.ts'
+import { followChain, type ListedPack, type PackChain, type Stretch } from './pack-chain.ts'
+
+type Place = Pick<Archive, 'name' | 'store'>
+
+export interface PackSearch {
+  readonly archives: readonly Place[]
+  /** Of the cluster that is restored. */
+  readonly owner: string
+  /** Whether the new cluster has a log of this number that stores records. */
+  hasLog(log: LogId): boolean
+}
+
+/** What the new cluster cannot read. */
+export type PackLoss =
+  /** Packs that were there, and are gone or damaged. */
+  | ({ readonly kind: 'gone'; readonly archive: string; readonly log: LogId } & Stretch)
+  | { readonly kind: 'damaged'; readonly archive: string; readonly reason: string }
+  /** Packs of a log that the snapshot does not know. `filters`: of the topics that may be in them. */
+  | {
+      readonly kind: 'unknown-log'
+      readonly archive: string
+      readonly log: LogId
+      readonly packs: number
+      readonly filters: readonly string[]
+    }
+  /** Its packs stay listed, and those that were made after the snapshot are not found. */
+  | { readonly kind: 'no-archive'; readonly archive: string }
+
+export interface PacksFound {
+  /** Made after the snapshot, and taken. */
+  readonly later: number
+  readonly losses: readonly PackLoss[]
+}
+
+/** Changes `known`. Rejects as the stores do. */
+export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }: PackSearch): Promise<PacksFound> {
+  const losses: PackLoss[] = []
+  const used = new Set([...known.logs.values()].flatMap(({ series }) => [...series.values()].map(({ definition }) => definition.archive)))
+  for (const archive of used) if (!archives.some(({ name }) => name === archive)) losses.push({ kind: 'no-archive', archive })
+  let later = 0
+  for (const archive of archives) {
+    const listed = await listPacks(archive.store, new Set([owner, ...known.owners]))
+    const sizes = new Map(listed.map(({ name, bytes }) => [name, bytes]))
+    for (const log of known.logs.values()) losses.push(...(await strikeAbsent(log, archive, sizes)))
+    for (const objects of bySeries(listed.filter((pack) => pack.owner === owner))) {
+      const { log } = objects[0] as ListedPack
+      const chain = hasLog(log) ? await extend(known.of(log), archive, objects) : undefined
+      if (chain === undefined) losses.push(await unknownLog(archive, objects))
+      later += chain?.packs.length ?? 0
+      for (const gap of chain?.gaps ?? []) losses.push({ kind: 'gone', archive: archive.name, log, ...gap })
+      for (const reason of chain?.damage ?? []) losses.push({ kind: 'damaged', archive: archive.name, reason })
+    }
+  }
+  return { later, losses }
+}
+
+async function listPacks(store: PackStore, owners: ReadonlySet<string>): Promise<readonly ListedPack[]> {
+  const listed: ListedPack[] = []
+  for (const owner of owners)
+    for await (const object of objectsBelow(store, packsOf(owner))) {
+      const name = parsePackName(object.name)
+      if (name !== undefined) listed.push({ ...name, ...object })
+    }
+  return listed
+}
+
+function bySeries(listed: readonly ListedPack[]): Iterable<readonly ListedPack[]> {
+  const groups = new Map<string, ListedPack[]>()
+  for (const pack of listed) {
+    const key = `${pack.log} ${pack.series}`
+    const group = groups.get(key) ?? []
+    groups.set(key, group)
+    group.push(pack)
+  }
+  return groups.values()
+}
+
+/** A reader would wait for ever for a pack that is listed and absent. Neighbours that are absent are one loss. */
+async function strikeAbsent(known: KnownLog, { name, store }: Place, sizes: ReadonlyMap<string, number>): Promise<readonly PackLoss[]> {
+  const gone: Stretch[] = []
+  for (const series of known.series.values()) {
+    if (series.definition.archive !== name) continue
+    const kept: Pack[] = []
+    let isInGap = false
+    for (const pack of series.packs) {
+      const isThere = sizes.has(pack.name) ? sizes.get(pack.name) === pack.bytes : await isReadable(store, pack)
+      if (isThere) kept.push(pack)
+      else gone.push({ from: (isInGap ? gone.pop()?.from : undefined) ?? pack.from, to: pack.to })
+      if (kept.length === 0) series.progress = { ...series.progress, start: pack.to }
+      isInGap = !isThere
+    }
+    series.packs = kept
+  }
+  return gone.map((stretch) => ({ kind: 'gone', archive: name, log: known.log, ...stretch }))
+}
+
+/** A listing may lag. */
+async function isReadable(store: PackStore, { name, bytes }: Pack): Promise<boolean> {
+  try {
+    await store.read(name, [{ offset: bytes - 1, length: 1 }])
+    return true
+  } catch (error) {
+    if (isPlatformError(error, ERROR_CODES.notFound) || isPlatformError(error, ERROR_CODES.dataDamaged)) return false
+    throw error
+  }
+}
+
+/** Adds to a series what it has got since the snapshot. One that began since is made of what its packs say. */
+async function extend(known: KnownLog, { name: archive, store }: Place, objects: readonly ListedPack[]): Promise<PackChain> {
+  const { series: id } = objects[0] as ListedPack
+  const old = known.series.get(id)
+  // What is left of a series that was closed or forgotten has expired, or was never accepted.
+  const isOver = old === undefined ? id < known.nextSeries : !old.progress.isOpen || old.definition.archive !== archive
+  const chain = await followChain(isOver ? [] : objects, old?.progress.end ?? 0, (object) => readPackHead(store, object))
+  // Also the positions of a damaged pack were used.
+  if (!isOver) for (const { to } of objects) known.end = Math.max(known.end, to)
+  const [first, last] = [chain.packs[0], chain.packs.at(-1)]
+  if (first === undefined || last === undefined) return chain
+  const series = old ?? beginSeries({ archive, rules: chain.head?.selection as readonly SelectionRule[], from: first.from })
+  series.packs = series.packs.concat(chain.packs)
+  series.progress = { ...series.progress, end: last.to, packedTo: last.to }
+  known.series.set(id, series)
+  return chain
+}
+
+async function unknownLog({ name, store }: Place, objects: readonly ListedPack[]): Promise<PackLoss> {
+  const { head } = await followChain(objects.slice(-1), 0, (object) => readPackHead(store, object))
+  const filters = ((head?.selection ?? []) as readonly SelectionRule[]).filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
+  return { kind: 'unknown-log', archive: name, log: (objects[0] as ListedPack).log, packs: objects.length, filters }
+}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// A log of a new cluster: it has no local records, begins behind every position that is known to have been used, and lists the packs of the old one.
+import { uint64Bytes } from '#base/bytes'
+import type { KvPair } from '#base/port/kv'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { Selection } from '../../log/archived/selection.ts'
+import type { SeriesProgress } from '../../log/archived/series.ts'
+import { encodeState } from '../../log/key-layout.ts'
+import type { KnownLog, KnownSeries } from './log-tables.ts'
+import type { Stretch } from './pack-chain.ts'
+
+/** Index of the Raft log that the state of a restored log has come to. */
+export const RESTORED_INDEX = 1
+const PAGE_PAIRS = 1000
+
+export class RestoredLog {
+  readonly log: LogId
+  /** Position of its first new record. */
+  readonly end: Position
+  /** Messages in its packs. */
+  readonly records: number = 0
+  readonly packs: number = 0
+  /** Append time of the newest record in its packs; undefined without packs. */
+  readonly newestMs: number | undefined
+  /** Stretches that the old log had, and that their archive had not got yet. */
+  readonly unpacked: readonly ({ readonly archive: string } & Stretch)[]
+  /** Topics that had stored messages, and no archive. */
+  readonly topicsLost: readonly string[]
+  readonly #known: KnownLog
+  /** Ids of the series that go on: for each archive the last one, unless it was closed. */
+  readonly #open: ReadonlySet<number>
+
+  constructor(known: KnownLog) {
+    const all = [...known.series].sort(([a], [b]) => a - b)
+    const open = [...new Map(all.map((entry) => [entry[1].definition.archive, entry])).values()].filter(
+      ([, { progress }]) => progress.isOpen,
+    )
+    this.#known = known
+    this.#open = new Set(open.map(([id]) => id))
+    const selections = all.map(([, { definition }]) => new Selection(definition.rules))
+    this.log = known.log
+    this.end = Math.max(known.end, known.trim, ...all.map(([, { progress }]) => progress.end))
+    for (const [, { packs }] of all)
+      for (const { records, newestMs } of packs) {
+        this.packs++
+        this.records += records
+        this.newestMs = Math.max(this.newestMs ?? 0, newestMs)
+      }
+    this.unpacked = open
+      .map(([, { definition, progress }]) => ({ archive: definition.archive, from: progress.end, to: this.end }))
+      .filter(({ from, to }) => from < to)
+    this.topicsLost = known.topics.filter((topic) => !selections.some((selection) => selection.takes(topic)))
+  }
+
+  /** All that the store has of it. */
+  *pages(): Generator<readonly KvPair[], void> {
+    const { keys, archiveKeys, series, trim, hidden } = this.#known
+    const { end } = this
+    const marks = { topicsSavedUpTo: end, retainedUpTo: end, missedBefore: end }
+    yield [
+      { key: keys.state, value: encodeState({ appliedIndex: RESTORED_INDEX, end, start: end, nextTopicId: 0, storedBytes: 0, ...marks }) },
+    ]
+    if (trim > 0) yield [{ key: keys.trim, value: uint64Bytes(trim) }]
+    const nextSeries = Math.max(this.#known.nextSeries, ...[...series.keys()].map((id) => id + 1))
+    if (nextSeries > 0) yield [json(archiveKeys.head, { index: 0, nextSeries })]
+    yield* inPages(hidden)
+    for (const [id, one] of series) {
+      const progress = this.#progressOf(id, one)
+      if (!progress.isOpen && progress.packs === 0) continue
+      yield [json(archiveKeys.definition(id), one.definition), json(archiveKeys.progress(id), progress)]
+      for (const packs of inPages(one.packs)) yield packs.map((pack) => json(archiveKeys.pack(id, pack.to), pack))
+    }
+  }
+
+  /** A series that goes on reaches over what was lost, so that readers pass it as they pass records of other topics (D-954). */
+  #progressOf(id: number, { progress, packs }: KnownSeries): SeriesProgress {
+    const isOpen = this.#open.has(id)
+    const sum = (field: 'bytes' | 'records'): number => packs.reduce((total, pack) => total + pack[field], 0)
+    return { ...progress, isOpen, end: isOpen ? this.end : progress.end, packs: packs.length, bytes: sum('bytes'), records: sum('records') }
+  }
+}
+
+const json = (key: Buffer, value: unknown): KvPair => ({ key, value: Buffer.from(JSON.stringify(value)) })
+
+function* inPages<Item>(items: readonly Item[]): Generator<readonly Item[], void> {
+  for (let at = 0; at < items.length; at += PAGE_PAIRS) yield items.slice(at, at + PAGE_PAIRS)
+}

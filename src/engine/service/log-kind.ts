@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a log is, for those who lay out data without an engine that runs.
+import type { LogId, StorageType } from '#contract/client/engine-client'
+import { stripeNamed } from './late-stripe.ts'
+import { STORAGE_TYPES } from './log-table.ts'
+
+export interface LogKind {
+  readonly storage: StorageType
+  readonly isStripe: boolean
+}
+
+/** `entry`: what the catalogue has under the number of the log. Undefined when there is no such log. */
+export function kindOfLog(
+  log: LogId,
+  stripes: number,
+  entry: { readonly storage: StorageType; readonly topic: string } | undefined,
+): LogKind | undefined {
+  const storage = STORAGE_TYPES[Math.floor(log / stripes)]
+  if (storage !== undefined) return { storage, isStripe: true }
+  return entry && { storage: entry.storage, isStripe: stripeNamed(entry.topic) !== undefined }
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { chooseCluster, findClusters, type SnapshotSurvey, Snapshots } from '#backup'
+import type { KvPair } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
+import { listSnapshots, PART_BYTES } from '../../../../src/backup/snapshot/stored-snapshots.ts'
+import { SimRandom } from '../../../sim/random.ts'
+import { MemoryStore } from '../../engine/archive/memory-store.ts'
+import { HandClock } from '../../hand-clock.ts'
+
+const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
+const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
+
+/** An archive, and the nodes that write to it. */
+class Bucket {
+  readonly clock = new HandClock(1_800_000_000_000)
+  readonly store = new MemoryStore()
+  readonly #random = new SimRandom(1)
+
+  constructor() {
+    this.store.listedMax = 2
+  }
+
+  async node(owner: string) {
+    const state = { isWriter: true, mark: 1 as number | undefined, values: ['first'] as (string | Buffer)[] }
+    const limits = { packBytes: 1, packAgeMs: 1, maxAgeMs: 1, deleteAfterMs: 1, snapshotIntervalMs: HOUR_MS }
+    const archive = { name: 'cold', store: this.store, ...limits }
+    const snapshots = new Snapshots(
+      { clock: this.clock, random: this.#random, logger: SILENT, crash: assert.ifError },
+      { get: () => archive, all: () => [archive] },
+      {
+        about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
+        isWriter: () => state.isWriter,
+        owner: async () => owner,
+        seriesMark: () => state.mark,
+        pairs: async function* () {
+          for (const value of state.values) yield [{ key: Buffer.from('k'), value: Buffer.from(value) }]
+        },
+        census: () => ({ count: () => {}, result: () => ({ sessions: 0 }) }),
+      },
+    )
+    await snapshots.start()
+    return Object.assign(state, { snapshots })
+  }
+
+  /** Lets the time pass, and then a few looks of the nodes. */
+  async pass(ms = 0): Promise<void> {
+    this.clock.nowMs += ms
+    for (let look = 0; look < 4; look++) {
+      this.clock.pass(1000)
+      await turn()
+    }
+  }
+
+  async numbers(owner: string): Promise<readonly number[]> {
+    return (await listSnapshots(this.store, owner)).map(({ number }) => number)
+  }
+
+  async choose(wanted?: string) {
+    return chooseCluster(await findClusters([{ name: 'cold', store: this.store }], wanted, () => new Values()))
+  }
+}
+
+/** A value 'of OWNER' stands for a pack of that cluster. */
+class Values implements SnapshotSurvey {
+  readonly all: string[] = []
+
+  take({ value }: KvPair): void {
+    this.all.push(value.toString('latin1', 0, 20))
+  }
+
+  owners(): ReadonlySet<string> {
+    return new Set(this.all.map((value) => value.slice('of '.length)))
+  }
+}
+
+test('snapshots follow the first use, new series and the interval, and three are kept', async () => {
+  const bucket = new Bucket()
+  const node = await bucket.node('a')
+  node.mark = undefined
+  await bucket.pass(2 * HOUR_MS)
+  assert.equal(bucket.store.objects.size, 0)
+  node.mark = 1
+  await bucket.pass()
+  assert.deepEqual(await bucket.numbers('a'), [1])
+  node.mark = 2
+  await bucket.pass()
+  assert.deepEqual(await bucket.numbers('a'), [1])
+  await bucket.pass(MINUTE_MS)
+  await bucket.pass(HOUR_MS / 2)
+  assert.deepEqual(await bucket.numbers('a'), [2, 1])
+  await bucket.pass(HOUR_MS / 2)
+  await bucket.pass(HOUR_MS)
+  assert.deepEqual(await bucket.numbers('a'), [4, 3, 2])
+})
+
+test('another node goes on where the writer was, although its clock is behind', async () => {
+  const bucket = new Bucket()
+  const [first, second] = [await bucket.node('a'), await bucket.node('a')]
+  second.isWriter = false
+  second.values = ['second']
+  await bucket.pass()
+  assert.equal(await second.snapshots.writeNow(), false)
+  first.isWriter = false
+  second.isWriter = true
+  await bucket.pass()
+  assert.equal(first.snapshots.report('cold'), undefined)
+  assert.notEqual(second.snapshots.report('cold')?.last, undefined)
+  bucket.clock.nowMs -= HOUR_MS
+  assert.equal(await second.snapshots.writeNow(), true)
+  assert.deepEqual((await bucket.choose()).newest?.survey.all, ['second'])
+})
+
+test('a snapshot that is broken off is a warning, is never restored, and is removed by the next attempt', async () => {
+  const bucket = new Bucket()
+  const node = await bucket.node('a')
+  await bucket.pass()
+  node.values = [Buffer.alloc(PART_BYTES, 'x'), 'last']
+  bucket.store.answersToLose = 1
+  await assert.rejects(node.snapshots.writeNow(), /no snapshot could be written to archive cold/)
+  assert.match(node.snapshots.warnings().join(), /lost its answer/)
+  assert.deepEqual(await bucket.numbers('a'), [2, 1])
+  assert.deepEqual((await bucket.choose()).newest?.survey.all, ['first'])
+  await bucket.pass()
+  assert.deepEqual(node.snapshots.warnings(), [])
+  assert.deepEqual(await bucket.numbers('a'), [3, 1])
+  const { newest } = await bucket.choose()
+  assert.equal(newest?.stored.parts.length, 2)
+  assert.deepEqual(newest?.survey.all, ['x'.repeat(20), 'last'])
+})
+
+test('a snapshot with a changed byte is passed over for the one before', async () => {
+  const bucket = new Bucket()
+  const node = await bucket.node('a')
+  await node.snapshots.writeNow()
+  node.values = ['second']
+  await node.snapshots.writeNow()
+  const bytes = [...bucket.store.objects.values()].at(-1) as Buffer
+  bytes.write('S', bytes.indexOf('second'))
+  const { newest, damage } = await bucket.choose()
+  assert.deepEqual(newest?.survey.all, ['first'])
+  assert.match(damage.join(), /^a\/snapshots\/0+2-.* is damaged/)
+})
+
+test('a restored cluster is preferred to the old one, unless that has gone on; nobody removes snapshots of another', async () => {
+  const bucket = new Bucket()
+  await bucket.store.put('a-file-of-others', [Buffer.from('x')])
+  const [old, restored] = [await bucket.node('a'), await bucket.node('b')]
+  restored.values = ['of a']
+  await old.snapshots.writeNow()
+  for (let count = 0; count < 5; count++) {
+    bucket.clock.nowMs++
+    await restored.snapshots.writeNow()
+  }
+  assert.deepEqual(await bucket.numbers('a'), [1])
+  assert.equal((await bucket.choose()).owner, 'b')
+  bucket.clock.nowMs++
+  await old.snapshots.writeNow()
+  await assert.rejects(bucket.choose(), /name one with --cluster:\n {2}a: .*\n {2}b: /)
+  assert.equal((await bucket.choose('a')).owner, 'a')
+  await assert.rejects(bucket.choose('c'), /has no cluster c, but a, b/)
+})
