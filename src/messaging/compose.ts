@@ -7,6 +7,7 @@ import type { MetaClient } from '#contract/client/meta-client'
 import type { ShareClient } from '#contract/client/share-client'
 import type { DelayedWatch } from '#contract/client/state-watch'
 import { CursorSaver } from './consumer/cursor-saver.ts'
+import { PatientReads } from './consumer/patient-reads.ts'
 import { DelayedMessages, type DelayedPermission } from './delayed/delayed.ts'
 import { FanOutTurns } from './delivery/fan-out-turns.ts'
 import { SubscriptionTable } from './delivery/subscription-table.ts'
@@ -25,6 +26,8 @@ import type { ShareRegistry } from './share/share-registry.ts'
 /** One for each node, whatever its clients speak. */
 export interface Messaging {
   readonly store: ShardStore
+  /** The store as sessions read it. */
+  readonly reads: PatientReads
   /** Logs that outlive the process. The others begin anew with it: there is nothing in them to come back to. */
   readonly durableLogs: LogSet
   readonly router: ShardRouter
@@ -93,6 +96,7 @@ export function composeMessaging(
   const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, retention.maxAge, side !== undefined)
   return {
     store,
+    reads: new PatientReads(store, clock),
     durableLogs,
     router,
     laggards,

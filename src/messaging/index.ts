@@ -3,6 +3,7 @@ export { composeMessaging, type Messaging, type MessagingHost, type MessagingSet
 export { Consumer, type Outlet } from './consumer/consumer.ts'
 export type { CursorSource, UnsavedCursors } from './consumer/cursor-saver.ts'
 export type { OfflineLimits, OfflineReason } from './consumer/offline.ts'
+export type { PatientReads } from './consumer/patient-reads.ts'
 export { Replay, type ReplaySession, type ReplayStart, replayStarts } from './consumer/replay.ts'
 export { DELAYED_LOG, DelayedMessages } from './delayed/delayed.ts'
 export { Delivery } from './delivery/delivery.ts'

@@ -11,7 +11,9 @@ import type { Series } from '../log/archived/series.ts'
 import type { PlacedPack } from './pack/pack-reads.ts'
 
 /** Nobody may try again what has failed, so a failure is forgotten after a while. */
-const REMEMBERED_MS = 300_000
+const REMEMBERED_MS: Readonly<Record<ArchiveWork, number>> = { writing: 300_000, reading: 60_000, deleting: 300_000 }
+/** A read may be served by the cache, so it tells of the archive only when no other has failed for so long. */
+const READS_SOUND_MS = 5_000
 const DAMAGED_MAX = 1000
 const DAMAGED_SHOWN = 10
 
@@ -30,6 +32,8 @@ export interface ArchiveFailure {
 export interface DamagedPack {
   readonly log: LogId
   readonly series: Series
+  /** Of the series, when it was found: with another one the pack may have been dropped. */
+  readonly revision: number
   readonly pack: Pack
   readonly reason: string
 }
@@ -55,12 +59,12 @@ export class ArchiveAccess {
 
   get failures(): readonly ArchiveFailure[] {
     const nowMs = this.#clock.realtime()
-    for (const [key, { lastMs }] of this.#failures) if (nowMs - lastMs > REMEMBERED_MS) this.#failures.delete(key)
+    for (const [key, { work, lastMs }] of this.#failures) if (nowMs - lastMs > REMEMBERED_MS[work]) this.#failures.delete(key)
     return [...this.#failures.values()]
   }
 
   get damaged(): readonly DamagedPack[] {
-    for (const [name, { series, pack }] of this.#damaged) if (pack.to <= series.progress.start) this.#damaged.delete(name)
+    for (const [name, { series, revision }] of this.#damaged) if (series.progress.revision !== revision) this.#damaged.delete(name)
     return [...this.#damaged.values()]
   }
 
@@ -71,7 +75,8 @@ export class ArchiveAccess {
       const archive = this.#archives.get(name)
       if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, 'this node has no [[archive]] table of that name')
       const result = await call(archive)
-      if (this.#failures.delete(key)) this.#logger.log('info', 'an archive works again', { archive: name, work })
+      const isSound = work !== 'reading' || this.#clock.realtime() - (this.#failures.get(key)?.lastMs ?? 0) > READS_SOUND_MS
+      if (isSound && this.#failures.delete(key)) this.#logger.log('info', 'an archive works again', { archive: name, work })
       return result
     } catch (error) {
       if (!isPlatformError(error) || isOfObject(error)) throw error
@@ -95,17 +100,13 @@ export class ArchiveAccess {
       if (!isPlatformError(error) || !isOfObject(error)) throw error
       if (pack.to <= series.progress.start) throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
       const reason = error.code === ERROR_CODES.notFound ? 'this node does not find it there' : error.message
-      const damaged = { log, series, pack, reason }
+      const damaged = { log, series, revision: series.progress.revision, pack, reason }
       if (!this.#damaged.has(pack.name) && this.#damaged.size < DAMAGED_MAX) {
         this.#damaged.set(pack.name, damaged)
         this.#logger.log('error', 'a pack is missing or damaged', { archive: series.archive, pack: pack.name, reason })
       }
       throw new PlatformError(ERROR_CODES.dataDamaged, sentenceOf(damaged), { cause: error })
     }
-  }
-
-  forget({ name }: Pack): void {
-    this.#damaged.delete(name)
   }
 
   warnings(): readonly string[] {

@@ -219,7 +219,6 @@ export class Archiving {
     let lost = 0
     for (const { series, pack } of access.damaged.filter((one) => one.log === log && one.pack.from < to && one.pack.to > from)) {
       if (stripe !== undefined && (await this.#keeper.giveUp(stripe, series.id, pack))) lost += pack.records
-      access.forget(pack)
     }
     return lost
   }

@@ -2,13 +2,15 @@
 // What a client that comes back does not get any more (Q20): messages that are too old, and those beyond the newest ones. The oldest go first.
 //
 // Messages wait in the logs, so there is no queue to drop from: the backlog is read twice, first to count it and then to deliver what is left. That happens
-// only where a limit is set, and costs no memory but 16 bytes for each message that the limit lets through.
+// only where their number is limited, and costs no memory but 16 bytes for each message that the limit lets through.
 import { Heap } from '#base/heap'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { OfflineLimit } from '../directory/shard-router.ts'
 
 export interface OfflineLimits extends OfflineLimit {
+  /** False when no limit on the number of messages can concern the client. */
+  readonly isCounted: boolean
   /** When the client came back, ms since 1970: ages are as of then. */
   readonly nowMs: number
   /** Those of a topic, besides; undefined when it has none. */
@@ -71,7 +73,7 @@ export async function measureBacklog(
 ): Promise<OfflineCut> {
   const newest = new Newest(limits.maxMessages)
   const counts = new Map<string, number>()
-  for (const stretch of stretches) {
+  for (const stretch of limits.isCounted ? stretches : []) {
     let { from } = stretch
     while (from < stretch.until && !owner.closed()) {
       const { batches, next } = await store.read({ log: stretch.log, from, filters: owner.filters(), bytesMax: READ_BYTES })

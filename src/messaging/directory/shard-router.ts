@@ -3,6 +3,7 @@
 // before those of the cluster.
 
 import { FilterList } from '#base/filter-list'
+import { type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
 import { type GuardOf, NO_LOG, type OnInvalid, type PayloadGuard, type Shard } from './shard.ts'
@@ -46,6 +47,9 @@ export interface OfflineLimit {
 /** Shards remembered since the last time that there were so many. Those before are kept until the next time, and longer when they are used: who has a message under way is never forgotten. */
 const SHARDS_MAX = 100_000
 
+/** Pairs of filters that are compared for a client that comes back. */
+const COMPARED_MAX = 1000
+
 export class ShardRouter {
   readonly #store: Pick<ShardStore, 'logOf'>
   readonly #cluster: StoragePolicy
@@ -54,6 +58,8 @@ export class ShardRouter {
   #olderShards = new Map<string, Shard>()
   #topics = new FilterList<TopicPolicy>([])
   #limitsOffline = false
+  /** Of the topic policies that limit how many messages wait. */
+  #countedFilters: readonly FilterLevels[] = []
   /** Filters by their owner. */
   readonly #storedWhole = new Map<string, readonly string[]>()
   #wholeFilters: readonly string[] = []
@@ -76,6 +82,7 @@ export class ShardRouter {
   setTopics(topics: readonly TopicPolicy[]): void {
     this.#topics = new FilterList(topics)
     this.#limitsOffline = topics.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
+    this.#countedFilters = topics.filter(({ maxMessages }) => maxMessages !== undefined).map(({ filter }) => filterLevels(filter))
     this.#version++
   }
 
@@ -107,6 +114,13 @@ export class ShardRouter {
   /** Some topics have limits on what clients that come back get. */
   get limitsOffline(): boolean {
     return this.#limitsOffline
+  }
+
+  /** Whether a topic that matches one of these filters may have a limit on how many of its messages wait. */
+  countsOffline(filters: readonly string[]): boolean {
+    const counted = this.#countedFilters
+    if (counted.length * filters.length > COMPARED_MAX) return true
+    return filters.map(filterLevels).some((levels) => counted.some((other) => overlaps(levels, other)))
   }
 
   /** Undefined when nothing is set for the topic. */

@@ -160,6 +160,7 @@ export class EngineNode {
         scrubRate: options.scrubRate ?? 0,
         ...(options.scrubbed && { scrubbed: options.scrubbed }),
         ...(options.room && { room: options.room }),
+        ...(options.archives && { archives: options.archives }),
         independentLogsMax: options.independentLogsMax ?? 100,
       },
       this.meta,

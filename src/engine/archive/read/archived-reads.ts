@@ -112,7 +112,9 @@ export class ArchivedReads {
   /** Reads on in the first pack that has something at or after `wanted.from`. */
   async #readSeries(machine: StripeMachine, series: Series, wanted: PageRequest): Promise<Page> {
     const { kv, access, archives, packs } = this.#context
-    const [pack, ...later] = await new PackList(kv, machine).after(series.id, Math.max(wanted.from, series.progress.start), 1 + PACKS_AHEAD)
+    const list = new PackList(kv, machine)
+    await list.upToDate()
+    const [pack, ...later] = await list.after(series.id, Math.max(wanted.from, series.progress.start), 1 + PACKS_AHEAD)
     if (pack === undefined || pack.from >= wanted.to) return { batches: [], next: wanted.to }
     const within = { ...wanted, from: Math.max(wanted.from, pack.from), to: Math.min(wanted.to, pack.to) }
     const reading = access.read(machine.log, series, pack, (placed) => packs.read(placed, within))

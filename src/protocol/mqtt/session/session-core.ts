@@ -86,7 +86,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.epoch = record.epoch
     this.#record = record
     this.outbound = new OutboundWindow(windowLimit)
-    this.consumer = new Consumer(context.store, this)
+    this.consumer = new Consumer(context.reads, this)
     this.sample = new DeliverySample(context.slowSubscriptions, record.clientId, context.clock.realtime())
     this.feeds = new SessionFeeds(context, this)
     this.#resends = new SessionResends(this)
@@ -328,7 +328,8 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const { config, router, clock } = this.context
     const { maxAge, maxMessages } = config.offline
     if (maxAge === Number.POSITIVE_INFINITY && maxMessages === Number.POSITIVE_INFINITY && !router.limitsOffline) return undefined
-    return { maxAge, maxMessages, nowMs: clock.realtime(), ofTopic: (topic) => router.offlineLimit(topic) }
+    const isCounted = maxMessages !== Number.POSITIVE_INFINITY || router.countsOffline(this.filters())
+    return { maxAge, maxMessages, isCounted, nowMs: clock.realtime(), ofTopic: (topic) => router.offlineLimit(topic) }
   }
 
   dropped(reason: OfflineReason, count: number): void {

@@ -9,7 +9,7 @@ import type { BrokerContext } from '../context.ts'
 
 /** The session, as far as its replays need it. */
 interface ReplayOwner extends ReplaySession {
-  readonly context: Pick<BrokerContext, 'store' | 'durableLogs' | 'table' | 'fanOut'>
+  readonly context: Pick<BrokerContext, 'store' | 'reads' | 'durableLogs' | 'table' | 'fanOut'>
 }
 
 const NO_PLACES: ReadonlyMap<LogId, Position> = new Map()
@@ -117,7 +117,7 @@ export class SessionReplays {
     const starts = logs
       .filter((log) => context.durableLogs.has(log))
       .map((log): LogPosition => ({ log, position: reached.get(log) ?? beginIn(subscription.since, log) }))
-    const replay = new Replay(context.store, context.durableLogs, this.#session, subscription, starts)
+    const replay = new Replay(context.reads, context.durableLogs, this.#session, subscription, starts)
     this.#byFilter.set(subscription.filter, replay)
     context.table.add(replay, subscription)
   }

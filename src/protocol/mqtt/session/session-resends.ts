@@ -17,7 +17,7 @@ import type { SharedSubscriptions } from './shared-subscriptions.ts'
 
 /** The session that the messages belong to. */
 interface ResendOwner extends CursorSource {
-  readonly context: Pick<BrokerContext, 'store' | 'saver'>
+  readonly context: Pick<BrokerContext, 'reads' | 'saver'>
   readonly link: Link
   readonly access: Access
   readonly outbound: OutboundWindow
@@ -39,7 +39,7 @@ export class SessionResends implements ResendOutlet {
 
   constructor(session: ResendOwner) {
     this.#session = session
-    this.#resender = new Resender(session.context.store, this)
+    this.#resender = new Resender(session.context.reads, this)
   }
 
   /** Something is still to be sent again: nothing new may be sent. */

@@ -3,7 +3,7 @@
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight } from '#contract/record/session'
-import type { ShardStore } from '#messaging'
+import type { PatientReads } from '#messaging'
 
 /** A message that was in flight when the earlier connection ended. */
 export type Unsent = InFlight & { readonly log: LogId }
@@ -25,13 +25,13 @@ export interface ResendOutlet {
 const GROUP_MAX = 64
 
 export class Resender {
-  readonly #store: Pick<ShardStore, 'fetch'>
+  readonly #store: Pick<PatientReads, 'fetch'>
   readonly #outlet: ResendOutlet
   #unsent: readonly Unsent[] = []
   #running = false
   #closed = false
 
-  constructor(store: Pick<ShardStore, 'fetch'>, outlet: ResendOutlet) {
+  constructor(store: Pick<PatientReads, 'fetch'>, outlet: ResendOutlet) {
     this.#store = store
     this.#outlet = outlet
   }
@@ -59,6 +59,7 @@ export class Resender {
         if (group.length === 0) return
         const fetched = await this.#fetch(group)
         if (this.#closed) return
+        if (fetched === undefined) continue
         this.#unsent = this.#unsent.slice(group.length)
         for (const entry of group) this.#resend(entry, fetched.get(entry.log) ?? [])
       }
@@ -80,8 +81,8 @@ export class Resender {
     return group
   }
 
-  /** The records of messages that are not released yet, by log. */
-  async #fetch(group: readonly Unsent[]): Promise<ReadonlyMap<LogId, readonly RecordBatch[]>> {
+  /** The records of messages that are not released yet, by log; undefined when some can't be had now. */
+  async #fetch(group: readonly Unsent[]): Promise<ReadonlyMap<LogId, readonly RecordBatch[]> | undefined> {
     const positions = new Map<LogId, Position[]>()
     for (const { log, position, released } of group) {
       if (released) continue
@@ -89,16 +90,16 @@ export class Resender {
       if (ofLog === undefined) positions.set(log, [position])
       else ofLog.push(position)
     }
-    const fetched = [...positions].map(async ([log, wanted]): Promise<[LogId, readonly RecordBatch[]]> => {
-      return [
+    const fetched = new Map<LogId, readonly RecordBatch[]>()
+    const fetch = async ([log, wanted]: readonly [LogId, Position[]]): Promise<void> => {
+      const batches = await this.#store.fetch(
         log,
-        await this.#store.fetch(
-          log,
-          wanted.sort((a, b) => a - b),
-        ),
-      ]
-    })
-    return new Map(await Promise.all(fetched))
+        wanted.sort((a, b) => a - b),
+      )
+      if (batches !== undefined) fetched.set(log, batches)
+    }
+    await Promise.all([...positions].map(fetch))
+    return fetched.size === positions.size ? fetched : undefined
   }
 
   #resend(entry: Unsent, batches: readonly RecordBatch[]): void {

@@ -18,7 +18,7 @@ async function outcomes(
   const store = new FakeShardStore()
   store.readCount = 3
   for (const topic of topics) store.store(DURABLE, batchOf(topic, ['x']))
-  const all = { maxAge: NONE, maxMessages: NONE, nowMs: 0, ofTopic: () => undefined, ...limits }
+  const all = { maxAge: NONE, maxMessages: NONE, isCounted: true, nowMs: 0, ofTopic: () => undefined, ...limits }
   const cut = await measureBacklog(store, owner, all, [{ log: DURABLE, from: 0, until: topics.length }])
   return topics.map((topic, position) => cut.reason(topic, DURABLE, position, 0))
 }
@@ -59,7 +59,7 @@ describe('Q20 limits of what a client that comes back gets', () => {
     const payload = Buffer.from('expired')
     builder.append(builder.topic('a'), 1 | ATTRIBUTE.expiry, 7, 50, -1, Buffer.alloc(0), payload, 0, payload.length)
     store.store(DURABLE, builder.build())
-    const limits = { maxAge: NONE, maxMessages: 1, nowMs: 50, ofTopic: () => undefined }
+    const limits = { maxAge: NONE, maxMessages: 1, isCounted: true, nowMs: 50, ofTopic: () => undefined }
     const cut = await measureBacklog(store, OWNER, limits, [{ log: DURABLE, from: 0, until: 2 }])
     assert.equal(cut.reason('a', DURABLE, 0, 0), undefined)
   })

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads for clients that stay connected while their older messages can't be had: an archive is away, or the nodes that keep them are. Such a client goes on publishing, and
+// gets what other logs have for it.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { LogDescription, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { ShardStore } from '../directory/shard-store.ts'
+import type { ConsumedStore } from './consumer.ts'
+
+const PAUSE_MS = 1_000
+
+type Store = ConsumedStore & Pick<ShardStore, 'fetch'>
+
+/** What fails for a while comes back empty after a pause, so that the reader asks again for what it wants by then. */
+export class PatientReads implements ConsumedStore {
+  readonly #store: Store
+  readonly #clock: Pick<Clock, 'after'>
+
+  constructor(store: Store, clock: Pick<Clock, 'after'>) {
+    this.#store = store
+    this.#clock = clock
+  }
+
+  read(request: ReadRequest): Promise<ReadResult> {
+    const { from } = request
+    return this.#store.read(request).catch((error: unknown) => this.#pause(error, { batches: [], next: from, atEnd: false, from }))
+  }
+
+  /** Undefined when the records can't be had now. */
+  fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[] | undefined> {
+    return this.#store.fetch(log, positions).catch((error: unknown) => this.#pause(error, undefined))
+  }
+
+  extent(log: LogId): { readonly first: Position; readonly end: Position } {
+    return this.#store.extent(log)
+  }
+
+  describe(log: LogId): LogDescription | undefined {
+    return this.#store.describe(log)
+  }
+
+  #pause<Result>(error: unknown, result: Result): Promise<Result> {
+    if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
+    return new Promise((resolve) => this.#clock.after(PAUSE_MS, () => resolve(result)))
+  }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// Archives that fail, lose answers or objects, and a disk that runs short meanwhile.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ERROR_CODES } from '#base/error-code'
+import type { KvOperation } from '#base/port/kv'
+import { formatPackName } from '../../../../src/engine/archive/pack-name.ts'
+import { ArchiveTable } from '../../../../src/engine/log/archived/archive-table.ts'
+import type { ArchiveChange } from '../../../../src/engine/log/archived/series.ts'
+import { ArchivingNode, OWNER, PLANT, SECOND } from './archiving-node.ts'
+
+const SEGMENT = 2
+const TOPICS = ['plant/1', 'plant/2']
+
+test('lost answers and late puts leave one object for each pack', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  one.cold.answersToLose = 2
+  one.cold.putsToDelay = 2
+  await one.write(SEGMENT, TOPICS, 30)
+  await one.pass(30 * SECOND)
+  one.cold.deliverLatePuts()
+  assert.deepEqual([one.localBytes(SEGMENT), one.cold.objects.size], [0, one.archives.report()[0]?.packs])
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
+})
+
+test('an archive that hangs holds up no other', async () => {
+  const one = await ArchivingNode.start([PLANT, { filter: 'office/#', archive: 'warm' }])
+  const release = one.cold.hang()
+  await one.write(SEGMENT, ['plant/1', 'office/1'], 60)
+  assert.ok(one.warm.objects.size > 0)
+  release()
+})
+
+test('orphans are swept; objects of other clusters, and packs that their series may still take, are not', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  const name = (owner: string, log: number, from: number): string =>
+    formatPackName({ owner, log, series: 0, from, to: from + 5, stamp: 'ab' })
+  const kept = [name('other-1', SEGMENT, 0), name(OWNER, SEGMENT, 1000), name(OWNER, 77, 0), `${OWNER}/logs/notes.txt`]
+  for (const planted of [...kept, name(OWNER, SEGMENT, 0)]) one.cold.objects.set(planted, Buffer.from('x'))
+  await one.write(SEGMENT, TOPICS, 30)
+  await one.pass(30 * SECOND)
+  const planted = [...one.cold.objects].filter(([, bytes]) => bytes.length === 1).map(([name]) => name)
+  assert.deepEqual(planted, kept)
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
+})
+
+test('the packs of a log that is removed go', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  const log = one.engine.logOf('segment', 'plant/1', 'independent')
+  await one.pass(SECOND)
+  await one.write(log, ['plant/1'], 40)
+  await one.pass(20 * SECOND)
+  assert.deepEqual([one.localBytes(log), await one.read(log, ['#'])], [0, one.expected(log)])
+  await one.during(one.engine.removeTopic('segment', 'plant/1'))
+  await one.pass(12 * SECOND)
+  assert.equal(one.cold.objects.size, 0)
+})
+
+test('local copies stay while this node does not find their pack', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  const put = one.cold.put.bind(one.cold)
+  const elsewhere: Parameters<typeof put>[] = []
+  one.cold.put = async (...call) => void elsewhere.push(call)
+  await one.write(SEGMENT, TOPICS, 30)
+  await one.pass(30 * SECOND)
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
+  assert.match(one.engine.warnings().join(), /this node does not find it there/)
+  for (const call of elsewhere) await put(...call)
+  await one.pass(10 * SECOND)
+  assert.deepEqual([one.localBytes(SEGMENT), one.engine.warnings()], [0, []])
+})
+
+test('a pack that is lost is named to its reader, until it is given up', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  await one.write(SEGMENT, TOPICS, 30)
+  await one.pass(20 * SECOND)
+  const [first = ''] = one.cold.objects.keys()
+  one.cold.objects.delete(first)
+  await one.restart()
+  await assert.rejects(one.read(SEGMENT, ['#']), { code: ERROR_CODES.dataDamaged, message: new RegExp(first) })
+  const lost = await one.during(one.engine.removeDamaged(SEGMENT, 0, 60))
+  assert.ok(lost > 0 && lost < 60)
+  assert.deepEqual([await one.read(SEGMENT, ['#']), one.engine.warnings()], [one.expected(SEGMENT, '', lost), []])
+})
+
+test('a disk that runs short loses no unread message: it hurries the archive, and then gives up the copies', async () => {
+  const space = { freeBytes: 1 << 20, sizeBytes: 1 << 20 }
+  const room = { disk: { space: async () => space }, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} }
+  const one = await ArchivingNode.start([{ filter: 'plant/#', archive: 'cold' }], { room })
+  one.engine.followClaims(async (sink) => sink.behind('#', SEGMENT, 0))
+  await one.write(SEGMENT, TOPICS, 3)
+  one.cold.isDown = true
+  space.freeBytes = space.sizeBytes / 5
+  await one.pass(20 * SECOND)
+  assert.ok(one.localBytes(SEGMENT) > 0)
+  one.cold.isDown = false
+  await one.pass(25 * SECOND)
+  assert.deepEqual([one.localBytes(SEGMENT), one.engine.warnings()], [0, []])
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
+})
+
+test('the group accepts a pack only where its series ends, and entries that come again change nothing', () => {
+  const facts = { oldestMs: 0, newestMs: 0, records: 1, bytes: 1, directoryBytes: 1, directoryCrc: 0 }
+  const extend = (from: number, to: number): ArchiveChange => ({
+    kind: 'extend',
+    series: 0,
+    from,
+    to,
+    pack: { name: 'p', from, to, ...facts },
+  })
+  const open: ArchiveChange = { kind: 'open', series: 0, definition: { archive: 'cold', rules: [], from: 0 } }
+  const changes = [
+    open,
+    open,
+    extend(0, 10),
+    extend(0, 12),
+    extend(12, 20),
+    extend(10, 20),
+    { kind: 'close', series: 0 } as const,
+    extend(20, 30),
+  ]
+  const table = new ArchiveTable(SEGMENT)
+  const operations: KvOperation[] = []
+  const apply = (): boolean[] => changes.map((change, at) => table.apply(at + 1, change, operations))
+  assert.deepEqual(apply(), [true, false, true, false, false, true, true, false])
+  assert.deepEqual(
+    apply(),
+    changes.map(() => false),
+  )
+  assert.deepEqual([table.get(0)?.progress.packs, table.awaitedFrom], [2, 0])
+})

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Archive } from '#contract/client/pack-store'
+import { ArchivePlan, type TopicArchiving } from '../../../../src/engine/archive/archive-plan.ts'
+import type { Selection } from '../../../../src/engine/log/archived/selection.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+const PLANT = { filter: 'plant/#', archive: 'cold', maxAge: 100 }
+
+const planOf = (tables: readonly TopicArchiving[], maxAgeMs = NEVER): ArchivePlan =>
+  new ArchivePlan(tables, { all: () => [], get: () => ({ maxAgeMs }) as Archive })
+const selectionOf = (tables: readonly TopicArchiving[]): Selection => planOf(tables).selections(undefined).get('cold') as Selection
+
+test('a table for other topics does not change a selection, and one that shields some does', () => {
+  assert.equal(selectionOf([{ filter: 'office/#' }, PLANT, { filter: '#' }]).equals(selectionOf([PLANT])), true)
+  assert.equal(selectionOf([{ filter: '+/secret' }, PLANT]).equals(selectionOf([PLANT])), false)
+})
+
+test('packs are kept as long as any topic that may be in them, by the settings of now', () => {
+  const packed = selectionOf([{ filter: 'plant/raw' }, PLANT])
+  const longest = (tables: readonly TopicArchiving[], ofArchive?: number): number => planOf(tables, ofArchive).longestAgeMs(packed, 'cold')
+  assert.equal(longest([{ filter: 'plant/raw' }, PLANT]), 100)
+  assert.equal(longest([{ ...PLANT, filter: 'plant/7/#', maxAge: 900 }, PLANT]), 900)
+  assert.equal(longest([PLANT, { filter: '#', maxAge: 900 }]), 100)
+  assert.equal(longest([{ ...PLANT, filter: 'plant/7/#' }]), NEVER, 'nothing is said of the other topics any more')
+  assert.equal(longest([], 50), 50)
+})

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+// An engine on fakes with archives in memory. Its groups commit by themselves while time passes.
+import { must } from '#base/assert'
+import type { LogId } from '#contract/client/engine-client'
+import type { Archive } from '#contract/client/pack-store'
+import type { ArchiveOptions } from '#engine'
+import type { TopicArchiving } from '../../../../src/engine/archive/archive-plan.ts'
+import { SimRandom } from '../../../sim/random.ts'
+import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
+import { MemoryStore } from './memory-store.ts'
+
+export const SECOND = 1_000
+export const NEVER = Number.POSITIVE_INFINITY
+export const OWNER = 'plant-1'
+export const PLANT: TopicArchiving = { filter: 'plant/#', archive: 'cold', keepLocal: 10 * SECOND }
+
+const STEP_MS = 250
+
+export class ArchivingNode {
+  readonly cold = new MemoryStore()
+  readonly warm = new MemoryStore()
+  /** What was written, by log. */
+  readonly written = new Map<LogId, SeenRecord[]>()
+  areKnown = true
+  node = undefined as unknown as EngineNode
+  #tables: readonly TopicArchiving[] = []
+
+  static async start(tables: readonly TopicArchiving[], options: NodeOptions = {}): Promise<ArchivingNode> {
+    const one = new ArchivingNode()
+    const retention = { maxAgeMs: 0, maxBytes: 0, intervalMs: SECOND }
+    one.node = await EngineNode.start({ tailBytes: 0, retention, ...options, archives: one.#options() })
+    one.setTopics(tables)
+    return one
+  }
+
+  get engine(): EngineNode['engine'] {
+    return this.node.engine
+  }
+
+  get archives(): NonNullable<EngineNode['engine']['archives']> {
+    return this.engine.archives as NonNullable<EngineNode['engine']['archives']>
+  }
+
+  setTopics(tables: readonly TopicArchiving[]): void {
+    this.#tables = tables
+    this.archives.setTopics(tables)
+  }
+
+  /** As after a kill: nothing of the earlier life goes on. */
+  async restart(): Promise<void> {
+    const before = this.node
+    const kv = before.kv.fork()
+    void before.engine.stop()
+    this.node = await before.restart(kv)
+    this.setTopics(this.#tables)
+  }
+
+  /** So many batches, a tenth of a second apart, each with a record of about 100 bytes for each topic. */
+  async write(log: LogId, topics: readonly string[], batches: number): Promise<void> {
+    const written = this.written.get(log) ?? []
+    this.written.set(log, written)
+    for (let left = batches; left > 0; left--) {
+      const base = this.engine.extent(log).end
+      const records = topics.map((topic, at) => ({ position: base + at, topic, payload: String(base + at).padEnd(80, '.') }))
+      await this.node.write(log, records)
+      written.push(...records)
+      await this.pass(100)
+    }
+  }
+
+  /** What was written to the topics that begin so. */
+  expected(log: LogId, prefix = '', from = 0): SeenRecord[] {
+    return (this.written.get(log) ?? []).filter(({ topic, position }) => topic.startsWith(prefix) && position >= from)
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (let left = ms; left > 0; left -= STEP_MS) {
+      await this.node.clock.pass(Math.min(left, STEP_MS))
+      for (const group of this.node.groups.values()) await group.commit()
+      await settled()
+    }
+    if (this.node.crashes[0] !== undefined) throw this.node.crashes[0]
+  }
+
+  /** Lets time pass until the work is done. */
+  async during<Result>(work: Promise<Result>): Promise<Result> {
+    let isOver = false
+    const end = (): void => {
+      isOver = true
+    }
+    work.then(end, end)
+    await settled()
+    while (!isOver) await this.pass(1)
+    return await work
+  }
+
+  read(log: LogId, filters: readonly string[], from = 0, bytesMax = 1000): Promise<SeenRecord[]> {
+    return this.during(this.node.readAll(log, filters, from, bytesMax))
+  }
+
+  /** Bytes of records on the disk. */
+  localBytes(log: LogId): number {
+    return must(
+      this.engine.storage().find((report) => report.log === log),
+      'the log is kept here',
+    ).bytes
+  }
+
+  #options(): ArchiveOptions {
+    const settings = { packBytes: 2000, packAgeMs: 60 * SECOND, maxAgeMs: NEVER, deleteAfterMs: 5 * SECOND, snapshotIntervalMs: NEVER }
+    const all: readonly Archive[] = [
+      { name: 'cold', store: this.cold, ...settings },
+      { name: 'warm', store: this.warm, ...settings },
+    ]
+    const kv = { get: async () => ({ item: { value: Buffer.from(OWNER) } }) } as unknown as ArchiveOptions['kv']
+    return {
+      archives: { all: () => all, get: (name) => all.find((archive) => archive.name === name) },
+      close: async () => {},
+      kv,
+      clusterName: 'plant',
+      random: new SimRandom(1),
+      areKnown: () => this.areKnown,
+      cacheDisk: undefined,
+      cacheBytes: () => 0,
+    }
+  }
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+// Records leave for an archive and are read as before.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ERROR_CODES } from '#base/error-code'
+import { recordsOf, STORED_LOGS } from '../engine-node.ts'
+import { JsonFormat } from '../packed-samples.ts'
+import { partitionOf, produce } from '../service/partition/partition-node.ts'
+import { ArchivingNode, PLANT, SECOND } from './archiving-node.ts'
+
+const MIXED = ['plant/1', 'office/1', 'plant/2']
+const SEGMENT = 2
+
+for (const { storage, log } of STORED_LOGS) {
+  test(`${storage}: archived and local records are read in their order, from any position and after a restart`, async () => {
+    const one = await ArchivingNode.start([PLANT])
+    await one.write(log, MIXED, 40)
+    const before = one.localBytes(log)
+    await one.pass(20 * SECOND)
+    assert.ok(one.localBytes(log) < before / 2, 'the copies of two topics of three have gone')
+    await one.write(log, MIXED, 3)
+    for (const life of [1, 2]) {
+      for (const from of [0, 1, 59, 119, 120, 125])
+        assert.deepEqual(await one.read(log, ['#'], from), one.expected(log, '', from), `life ${life}`)
+      assert.deepEqual(await one.read(log, ['plant/2'], 0, 1), one.expected(log, 'plant/2'))
+      const fetched = await one.during(one.engine.fetch(log, [0, 1, 2, 100, 126]))
+      assert.deepEqual(
+        recordsOf(fetched),
+        [0, 1, 2, 100, 126].map((position) => one.expected(log)[position]),
+      )
+      await one.restart()
+    }
+  })
+
+  test(`${storage}: retention waits for an archive that is down, and readers are told of no loss afterwards`, async () => {
+    const one = await ArchivingNode.start([PLANT], { retention: { maxAgeMs: 2 * SECOND, maxBytes: 1000, intervalMs: SECOND } })
+    one.cold.isDown = true
+    await one.write(log, MIXED, 30)
+    await one.pass(60 * SECOND)
+    assert.deepEqual(await one.read(log, ['plant/#']), one.expected(log, 'plant/'))
+    assert.match(one.engine.warnings().join(), /archive 'cold' fails at writing/)
+    one.cold.isDown = false
+    await one.pass(30 * SECOND)
+    assert.deepEqual([one.localBytes(log), one.engine.warnings(), one.engine.extent(log).first], [0, [], 0])
+    assert.equal((await one.during(one.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1e6 }))).removed !== undefined, true)
+    await one.restart()
+    const { from, lost, removed } = await one.during(one.engine.read({ log, from: 0, filters: ['plant/#'], bytesMax: 100 }))
+    assert.deepEqual({ from, lost, removed }, { from: 0, lost: undefined, removed: undefined })
+    assert.deepEqual(await one.read(log, ['#']), one.expected(log, 'plant/'))
+  })
+}
+
+test('what was stored before a topic got its archive goes there too, each record once', async () => {
+  const one = await ArchivingNode.start([])
+  await one.write(SEGMENT, MIXED, 30)
+  one.setTopics([PLANT])
+  await one.pass(20 * SECOND)
+  one.setTopics([{ ...PLANT, filter: 'office/#' }, PLANT])
+  await one.write(SEGMENT, MIXED, 5)
+  await one.pass(20 * SECOND)
+  assert.deepEqual([one.localBytes(SEGMENT), one.archives.report()[0]?.records], [0, 105])
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
+})
+
+test('a topic that moves to another archive, and then has none, is read from all three places', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  for (const tables of [[{ ...PLANT, archive: 'warm' }], [], []]) {
+    await one.write(SEGMENT, MIXED, 15)
+    await one.pass(15 * SECOND)
+    one.setTopics(tables)
+  }
+  assert.deepEqual(
+    one.archives.report().map(({ records }) => records),
+    [30, 30],
+  )
+  assert.deepEqual(await one.read(SEGMENT, ['plant/+']), one.expected(SEGMENT, 'plant/'))
+})
+
+test('an earlier table without an archive keeps its topics out of it', async () => {
+  const one = await ArchivingNode.start([{ filter: 'plant/2' }, PLANT])
+  await one.write(SEGMENT, MIXED, 15)
+  await one.pass(20 * SECOND)
+  assert.equal(one.archives.report()[0]?.records, 15)
+  one.cold.isDown = true
+  assert.deepEqual(
+    await one.read(SEGMENT, ['plant/2', 'office/#']),
+    one.expected(SEGMENT).filter(({ topic }) => topic !== 'plant/1'),
+  )
+  await assert.rejects(one.read(SEGMENT, ['plant/#']), { code: ERROR_CODES.notReady, message: /archive 'cold'/ })
+})
+
+test('nothing goes, and nothing is archived, while a member of the cluster does not know archives', async () => {
+  const one = await ArchivingNode.start([], { retention: { maxAgeMs: SECOND, maxBytes: 0, intervalMs: SECOND } })
+  one.areKnown = false
+  one.setTopics([PLANT])
+  await one.write(SEGMENT, MIXED, 20)
+  await one.pass(20 * SECOND)
+  assert.deepEqual([one.cold.objects.size, (await one.read(SEGMENT, ['#'])).length], [0, 60])
+  assert.match(one.engine.warnings().join(), /before all members/)
+})
+
+test('a time is found in packs, among local records, and in the gap that packs have left', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  const times: number[] = []
+  for (const topics of [['plant/1'], ['office/1'], ['plant/1'], ['plant/2'], ['office/1'], ['plant/1']]) {
+    await one.pass(SECOND)
+    times.push(one.node.clock.nowMs)
+    await one.write(SEGMENT, topics, 10)
+  }
+  await one.pass(20 * SECOND)
+  const found: number[] = []
+  for (const timeMs of [0, ...times, one.node.clock.nowMs]) found.push(await one.during(one.engine.positionAt(SEGMENT, timeMs)))
+  assert.deepEqual(found, [0, 0, 10, 20, 30, 40, 50, 60])
+  assert.equal(await one.during(one.engine.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
+})
+
+test('records past the age of their topic are not read, and a pack goes when all its topics are past theirs', async () => {
+  const one = await ArchivingNode.start([
+    { ...PLANT, filter: 'plant/1', maxAge: 30 * SECOND },
+    { ...PLANT, maxAge: 60 * SECOND },
+  ])
+  await one.write(SEGMENT, ['plant/1', 'plant/2'], 30)
+  await one.pass(40 * SECOND)
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT, 'plant/2'))
+  await one.pass(21 * SECOND)
+  assert.deepEqual([one.archives.report()[0]?.packs, one.engine.extent(SEGMENT).first], [0, 60])
+  assert.ok(one.cold.objects.size > 0, 'readers may still be in the last ones')
+  await one.pass(6 * SECOND)
+  assert.equal(one.cold.objects.size, 0)
+})
+
+test('a removed topic is not read from its packs, and what is published to it later is', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  await one.write(SEGMENT, ['plant/1', 'plant/2'], 20)
+  await one.pass(20 * SECOND)
+  assert.equal(await one.during(one.engine.topics.deleteTopic('plant/1')), true)
+  await one.write(SEGMENT, ['plant/1'], 2)
+  await one.pass(20 * SECOND)
+  await one.restart()
+  assert.deepEqual(await one.read(SEGMENT, ['#']), [...one.expected(SEGMENT, 'plant/2'), ...one.expected(SEGMENT, '', 40)])
+})
+
+test('a partition keeps its first offset when its own retention removes the local copies, and a compacted one is not archived', async () => {
+  const one = await ArchivingNode.start([{ filter: 't', archive: 'cold' }])
+  const { engine } = one
+  const compaction = { lagMinMs: 1e9, tombstoneMs: 0, dirtyRatioMin: 1 }
+  engine.useFormat(new JsonFormat())
+  engine.partitions.keepBy(({ index }) => (index === 0 ? { maxAgeMs: SECOND, maxBytes: 0 } : { maxAgeMs: 0, maxBytes: 0, compaction }))
+  const log = await engine.partitions.create(partitionOf('t', 0), undefined)
+  const compacted = await engine.partitions.create(partitionOf('t', 1), undefined)
+  await one.pass(SECOND)
+  for (const newestMs of [10, 30, 20]) for (const to of [log, compacted]) await produce(one.node, to, { count: 3, newestMs })
+  await one.pass(65 * SECOND)
+  assert.deepEqual([one.localBytes(log), engine.extent(log).first, one.archives.report()[0]?.records], [0, 0, 9])
+  assert.deepEqual(
+    (await one.read(log, ['t'], 4)).map(({ position }) => position),
+    [4, 5, 6, 7, 8],
+  )
+  const at = (timeMs: number): Promise<number | undefined> => one.during(engine.partitions.packedAt(log, timeMs))
+  assert.deepEqual([await at(5), await at(15), await at(31), await at(Number.POSITIVE_INFINITY)], [0, 3, undefined, 3])
+  await one.during(engine.partitions.trim(log, 9))
+  await one.pass(10 * SECOND)
+  assert.deepEqual([engine.extent(log).first, one.cold.objects.size], [9, 0])
+})
