@@ -5,7 +5,7 @@
 /** Up to this size, copying byte by byte beats `Buffer.copy`. */
 const BY_BYTE_MAX = 48
 /** Up to this size, views beat `Buffer.copy`. */
-const BY_VIEW_MAX = 160
+export const BY_VIEW_MAX = 160
 /** Copies between the same two buffers before views are made of them: lone messages, each from another socket, would not repay them. */
 const COPIES_BEFORE_VIEWS = 6
 
@@ -26,11 +26,7 @@ export class ByteCopier {
       if (this.#copies++ < COPIES_BEFORE_VIEWS) return copyBytes(target, to, source, start, end)
       this.#views = { source: viewOf(source), target: viewOf(target) }
     }
-    const { source: sourceView, target: targetView } = this.#views
-    let at = 0
-    for (; at + 4 <= size; at += 4) targetView.setInt32(to + at, sourceView.getInt32(start + at, true), true)
-    for (; at < size; at++) target[to + at] = source[start + at] as number
-    return to + size
+    return copyByViews(this.#views.target, to, this.#views.source, start, end)
   }
 
   forget(): void {
@@ -53,4 +49,13 @@ export function copyBytes(target: Buffer, to: number, source: Buffer, start: num
   return to + size
 }
 
-const viewOf = (bytes: Buffer): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+/** As `copyBytes`, for a caller that has the views, and up to BY_VIEW_MAX bytes. */
+export function copyByViews(target: DataView, to: number, source: DataView, start: number, end: number): number {
+  const size = end - start
+  let at = 0
+  for (; at + 4 <= size; at += 4) target.setInt32(to + at, source.getInt32(start + at, true), true)
+  for (; at < size; at++) target.setUint8(to + at, source.getUint8(start + at))
+  return to + size
+}
+
+export const viewOf = (bytes: Buffer): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)

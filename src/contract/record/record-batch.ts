@@ -20,44 +20,17 @@ import { readUint64, writeUint64 } from '#base/bytes'
 import { crc32c } from '#base/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, PACKED_BATCH_VERSION, writeBatchHeader } from './batch-header.ts'
 import { PACKED_FIELDS_BYTES, type PackedFields, readPackedFields, writePackedFields } from './packed-record.ts'
 import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
 
-export { ATTRIBUTE }
+export { ATTRIBUTE, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION }
 
-export const BATCH_MAGIC = 0x524d5142 // 'RMQB'
-export const BATCH_VERSION = 1
-const PACKED_BATCH_VERSION = 2
-export const BATCH_HEADER_BYTES = 48
 export const RECORD_HEADER_BYTES = 20
 /** Left free behind each batch that is built: for what the entry of a log says beside the batch. */
 export const ENTRY_ROOM_BYTES = 24
 /** Most topics in one batch: the width of a record's topic index. */
 export const BATCH_TOPICS_MAX = 0xffff
-
-const AT = {
-  magic: 0,
-  length: 4,
-  crc: 8,
-  basePosition: 12,
-  appendTime: 20,
-  term: 28,
-  checked: 36,
-  version: 36,
-  flags: 37,
-  topicCount: 38,
-  recordCount: 40,
-  recordsLength: 44,
-} as const
-
-/** Flags of a batch: what its records have, so that most batches are handled without looking into them. */
-export const BATCH_FLAG = {
-  retained: 0x01,
-  sequences: 0x02,
-  keys: 0x04,
-  passed: 0x08,
-  qosShift: 4,
-} as const
 
 /** Longest key of a record: the width of its length. */
 export const KEY_BYTES_MAX = 0xffff
@@ -450,18 +423,8 @@ export class RecordBatchBuilder {
     // buffer, or a whole slab of the pool, and nobody counts that.
     const small = this.#at + (this.#at >>> 3) < this.#bytes.length
     const bytes = small ? ownCopy(this.#bytes, this.#at, ENTRY_ROOM_BYTES) : this.#bytes.subarray(0, this.#at)
-    bytes.writeUInt32BE(BATCH_MAGIC, AT.magic)
-    bytes.writeUInt32BE(this.#at, AT.length)
-    bytes.fill(0, AT.basePosition, AT.checked)
-    bytes[AT.version] = this.#attributes & ATTRIBUTE.packed ? PACKED_BATCH_VERSION : BATCH_VERSION
-    bytes[AT.flags] =
-      (this.#attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
-      (this.#attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |
-      (this.#attributes & ATTRIBUTE.key ? BATCH_FLAG.keys : 0) |
-      (this.#qosMax << BATCH_FLAG.qosShift)
-    bytes.writeUInt16BE(this.#topics.length, AT.topicCount)
-    bytes.writeUInt32BE(this.#recordCount, AT.recordCount)
-    bytes.writeUInt32BE(recordsEnd - BATCH_HEADER_BYTES, AT.recordsLength)
+    const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: this.#topics.length, recordCount: this.#recordCount }
+    writeBatchHeader(bytes, content, recordsEnd)
     bytes.writeUInt32BE(crc32c(bytes, 0, AT.checked), AT.crc)
     const batch = new RecordBatch(bytes, this.#topics, small ? ENTRY_ROOM_BYTES : this.#bytes.length - this.#at)
     this.#reset(small)

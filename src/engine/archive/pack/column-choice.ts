@@ -3,7 +3,6 @@
 import { literalPrefix, matches } from '#base/topic-filter'
 import type { FilterSet } from '../../log/filter-set.ts'
 import { BOUND_LENGTH_MAX, boundOf, type ColumnBounds, type PackDirectory } from './format/pack-directory.ts'
-import { sharedLength } from './format/piece-codec.ts'
 import { STEP_ITEMS, type Steps } from './steps.ts'
 
 /** Ascending. */
@@ -51,7 +50,9 @@ function firstReaching(columns: readonly ColumnBounds[], bound: string): number 
 function mayMatch(filter: string, { first, last }: ColumnBounds): boolean {
   if (filter === '#') return !(first.startsWith('$') && last.startsWith('$'))
   if (first === last && first.length < BOUND_LENGTH_MAX) return matches(filter, first)
-  const shared = first.slice(0, sharedLength(first, last)).split('/').slice(0, -1)
+  let sharedLength = 0
+  while (sharedLength < first.length && first[sharedLength] === last[sharedLength]) sharedLength++
+  const shared = first.slice(0, sharedLength).split('/').slice(0, -1)
   const levels = filter.split('/')
   for (const [at, level] of shared.entries()) {
     if (levels[at] === '#') return true

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // One pack with its directory at hand: which pieces a reader needs now, which it will need next, and those pieces decoded.
 import type { Position } from '#contract/client/engine-client'
+import type { NamedCell } from './batch-assembly.ts'
 import { bytesOf, type ExtentCache, type PackSource } from './cache/extent-cache.ts'
 import type { PieceCache } from './cache/piece-cache.ts'
+import { decodeNames } from './format/column-names.ts'
 import type { PackDirectory, Piece } from './format/pack-directory.ts'
-import { decodeCell, decodeMarks, decodeNames, type Marks } from './format/piece-codec.ts'
-import type { LoadedBand, NamedCell } from './page-builder.ts'
+import { decodeCell, decodeMarks, type Marks } from './format/piece-codec.ts'
+import type { LoadedBand } from './page-builder.ts'
 
 /** The cells of some columns in the bands [from, to). */
 export interface Area {
@@ -79,7 +81,7 @@ export class OpenPack {
   async fetchAhead(area: Area): Promise<boolean> {
     const missing = this.#missingOf(this.beginningOf(area, WINDOW_BYTES))
     if (bytesOf(missing) > this.#extents.roomAhead(EXPECTED_PART)) return false
-    await this.#extents.request(this.source, missing, true)
+    await this.#extents.request(this.source, this.directory, missing)
     return true
   }
 
@@ -87,14 +89,14 @@ export class OpenPack {
     return await this.#pieces.get(this.source, this.directory.piece(index), decodeMarks)
   }
 
+  /** Requests a window, as far as there is room for it, unless the reader has enough before it. */
   #request(needed: Area, rest: Area): void {
     if (this.#missingOf(this.beginningOf(rest, LEAD_BYTES)).length === 0) return
-    const missing = this.#missingOf(needed)
-    const window = this.beginningOf(rest, Math.min(WINDOW_BYTES, this.#extents.roomAhead()))
-    // A window that is cut short leaves gaps in every column, which the next one would fetch again.
-    const isWhole = window.to === rest.to && window.to >= needed.to
-    if (window.to <= needed.to) void this.#extents.request(this.source, missing, isWhole && needed.to > needed.from + 1)
-    else void this.#extents.request(this.source, this.#missingOf(window), isWhole)
+    const window = this.beginningOf(rest, WINDOW_BYTES)
+    const roomBytes = this.#extents.roomAhead()
+    let missing = this.#missingOf(window)
+    if (bytesOf(missing) > roomBytes) missing = this.#missingOf({ ...rest, to: Math.max(needed.to, this.beginningOf(rest, roomBytes).to) })
+    void this.#extents.request(this.source, this.directory, missing)
   }
 
   #missingOf(area: Area): Piece[] {

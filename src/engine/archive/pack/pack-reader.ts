@@ -149,7 +149,7 @@ export class PackReader implements PackReads {
       })
       first = end
     }
-    return page.finish()
+    return await runSteps(this.#share, page.finish())
   }
 
   async positionAt(placed: PlacedPack, timeMs: number): Promise<Position> {
@@ -231,9 +231,9 @@ function* pageOf(directory: PackDirectory, bands: readonly LoadedBand[], request
   const page = new PageBuilder(directory.base)
   for (const band of bands) {
     const next = yield* page.merge(band, request)
-    if (next !== undefined) return { batches: page.finish(), next }
+    if (next !== undefined) return { batches: yield* page.finish(), next }
   }
-  return { batches: page.finish(), next: end }
+  return { batches: yield* page.finish(), next: end }
 }
 
 /** Equal for equal filters. When it is equal for others, a reader waits for a request that could have been made earlier. */

@@ -1,138 +1,159 @@
 // SPDX-License-Identifier: Apache-2.0
 // Merges the cells of a band in the order of the log, and makes batches of the wanted records: one for each append time.
-import { Heap } from '#base/heap'
 import type { Position } from '#contract/client/engine-client'
-import { positionsAt, type RecordBatch, RecordBatchBuilder } from '#contract/record/record-batch'
-import { type Cell, lastUpTo, type Names, RECORD_AT } from './format/piece-codec.ts'
+import { positionsAt, type RecordBatch } from '#contract/record/record-batch'
+import { BatchAssembly, type NamedCell } from './batch-assembly.ts'
+import { type Cell, lastUpTo, RECORD_AT } from './format/piece-codec.ts'
 import type { PageRequest } from './pack-reads.ts'
 import { STEP_BYTES, STEP_ITEMS, type Steps } from './steps.ts'
-
-export interface NamedCell {
-  readonly names: Names
-  readonly cell: Cell
-}
 
 export interface LoadedBand {
   readonly timeMs: number
   readonly cells: readonly NamedCell[]
 }
 
-/** A batch is sealed in one step. */
-const BATCH_BYTES_MAX = STEP_BYTES
-const BATCH_RECORDS_MAX = 8 * STEP_ITEMS
-
-/** Stands at a record of a cell. */
-class CellCursor {
-  readonly cell: Cell
-  readonly #topics: readonly string[]
-  index = 0
-  /** Position delta of the record; Infinity after the last. */
-  delta = 0
-
-  /** Begins at the first record that ends after the position delta `from`. */
-  constructor({ names, cell }: NamedCell, from: number) {
-    this.cell = cell
-    this.#topics = names.topics
-    this.moveTo(Math.max(0, lastUpTo(cell.deltas, from)))
-    if (this.delta + this.count <= from) this.moveTo(this.index + 1)
-  }
-
-  get start(): number {
-    return this.cell.starts[this.index] as number
-  }
-
-  get count(): number {
-    return positionsAt(this.cell.bytes, this.start)
-  }
-
-  get topic(): string {
-    return this.#topics[this.cell.bytes.readUInt16BE(this.start + RECORD_AT.topic)] as string
-  }
-
-  moveTo(index: number): void {
-    this.index = index
-    this.delta = index < this.cell.deltas.length ? (this.cell.deltas[index] as number) : Number.POSITIVE_INFINITY
-  }
-}
+/** Records that a page looks at in one step. A batch counts as several. */
+const STEP_RECORDS = 4 * STEP_ITEMS
+const BATCH_RECORDS = 8
 
 export class PageBuilder {
   readonly #base: Position
-  readonly #builder = new RecordBatchBuilder()
+  readonly #assembly: BatchAssembly
   readonly #batches: RecordBatch[] = []
-  /** Of the batch that is being built: position delta of its first record, and append time. */
-  #firstDelta = 0
-  #timeMs = 0
   /** Of the page so far. */
   #bytes = 0
   #positionCount = 0
+  /** What is left of the step under way. */
+  #recordsLeft = STEP_RECORDS
+  #stepEndBytes = STEP_BYTES
 
   /** `base`: what the position deltas of the pack count from. */
   constructor(base: Position) {
     this.#base = base
+    this.#assembly = new BatchAssembly(base)
   }
 
   /** Takes what the request wants of a band. Returns where to go on when the page is full before the band ends. */
-  *merge(band: LoadedBand, { filters, from, to, bytesMax, recordsMax }: PageRequest): Steps<Position | undefined> {
-    const end = to - this.#base
-    const waiting = new Heap<CellCursor>((a, b) => a.delta < b.delta)
-    for (const cell of band.cells) waiting.push(new CellCursor(cell, from - this.#base))
-    let [looked, stepEndBytes] = [0, this.#bytes + STEP_BYTES]
-    for (let cursor = waiting.pop(); cursor !== undefined && cursor.delta < end; cursor = waiting.pop()) {
-      const bound = Math.min(end, waiting.peek()?.delta ?? end)
-      do {
-        if (filters.matches(cursor.topic)) {
-          if (this.#positionCount > 0 && (this.#bytes >= bytesMax || this.#positionCount >= recordsMax)) return this.#base + cursor.delta
-          this.#take(cursor, band)
-        }
-        cursor.moveTo(cursor.index + 1)
-        if (++looked % STEP_ITEMS !== 0 && this.#bytes < stepEndBytes) continue
-        stepEndBytes = this.#bytes + STEP_BYTES
+  *merge(band: LoadedBand, request: PageRequest): Steps<Position | undefined> {
+    const merge = new CellMerge(band.cells, request.from - this.#base)
+    for (;;) {
+      const outcome = this.#takeRecords(band, merge, request)
+      if (outcome === 'band-ended') return undefined
+      if (outcome === 'page-full') return this.#base + merge.delta
+      if (outcome === 'batch-full') yield* this.#closeBatch()
+      else {
+        this.#recordsLeft = STEP_RECORDS
+        this.#stepEndBytes = this.#bytes + STEP_BYTES
         yield
-      } while (cursor.delta < bound)
-      if (cursor.delta < end) waiting.push(cursor)
+      }
     }
-    return undefined
   }
 
   /** Takes the records of a band that have one of the positions, which ascend. */
   *pick(band: LoadedBand, positions: readonly Position[]): Steps<void> {
     let takenTo = Number.NEGATIVE_INFINITY
     for (const position of positions) {
-      const delta = position - this.#base
-      if (delta < takenTo) continue
-      const cursor = band.cells.map((cell) => new CellCursor(cell, delta)).find((each) => each.delta <= delta)
-      if (cursor !== undefined) {
-        this.#take(cursor, band)
-        takenTo = cursor.delta + cursor.count
+      if (position < takenTo) continue
+      const { source, index, delta } = new CellMerge(band.cells, position - this.#base)
+      if (this.#base + delta <= position) {
+        const start = source.cell.starts[index] as number
+        const timeMs = band.timeMs + (source.cell.timesMs[index] as number)
+        if (!this.#assembly.takes(timeMs)) yield* this.#closeBatch()
+        this.#assembly.add(source, start, timeMs)
+        takenTo = this.#base + delta + positionsAt(source.cell.bytes, start)
       }
       yield
     }
   }
 
-  finish(): readonly RecordBatch[] {
-    this.#seal()
+  *finish(): Steps<readonly RecordBatch[]> {
+    if (!this.#assembly.isEmpty) yield* this.#closeBatch()
     return this.#batches
   }
 
-  #take(cursor: CellCursor, band: LoadedBand): void {
-    const builder = this.#builder
-    const { cell, start, topic } = cursor
-    const timeMs = band.timeMs + (cell.timesMs[cursor.index] as number)
-    if (timeMs !== this.#timeMs || builder.size >= BATCH_BYTES_MAX || builder.recordCount >= BATCH_RECORDS_MAX) this.#seal()
-    if (builder.recordCount === 0) {
-      this.#firstDelta = cursor.delta
-      this.#timeMs = timeMs
+  /** The loop over the records, which is faster outside of a generator. */
+  #takeRecords(band: LoadedBand, merge: CellMerge, request: PageRequest): 'band-ended' | 'page-full' | 'batch-full' | 'step-ended' {
+    const { filters, bytesMax, recordsMax } = request
+    for (const end = request.to - this.#base; merge.delta < end; merge.advance()) {
+      if (--this.#recordsLeft < 0 || this.#bytes > this.#stepEndBytes) return 'step-ended'
+      const { source, index } = merge
+      const { cell, names } = source
+      const start = cell.starts[index] as number
+      if (!filters.matches(names.topic(cell.view.getUint16(start + RECORD_AT.topic)))) continue
+      if (this.#positionCount > 0 && (this.#bytes >= bytesMax || this.#positionCount >= recordsMax)) return 'page-full'
+      const timeMs = band.timeMs + (cell.timesMs[index] as number)
+      if (!this.#assembly.takes(timeMs)) return 'batch-full'
+      this.#bytes += this.#assembly.add(source, start, timeMs)
+      this.#positionCount += positionsAt(cell.bytes, start)
     }
-    const length = cell.bytes.readUInt32BE(start)
-    builder.copySpan(cell.bytes, start, start + length, builder.topic(topic), -this.#firstDelta)
-    this.#bytes += length
-    this.#positionCount += cursor.count
+    return 'band-ended'
   }
 
-  #seal(): void {
-    if (this.#builder.recordCount === 0) return
-    const batch = this.#builder.build()
-    batch.stamp(this.#base + this.#firstDelta, this.#timeMs, 0)
-    this.#batches.push(batch)
+  *#closeBatch(): Steps<void> {
+    this.#batches.push(yield* this.#assembly.build())
+    this.#recordsLeft -= BATCH_RECORDS
   }
+}
+
+/** Stands at the record with the lowest position among those that some cells have left. A heap of plain numbers: it is asked for every record. */
+class CellMerge {
+  readonly #cells: readonly NamedCell[]
+  /** For each cell, the record that it stands at. */
+  readonly #indexes: number[]
+  /** For each cell: the position delta of that record times the number of cells, plus the number of the cell. Infinity at its end. */
+  readonly #heap: Float64Array
+  #cell = 0
+  /** Position delta of the record; Infinity after the last. */
+  delta = Number.POSITIVE_INFINITY
+
+  /** Begins at the first record that ends after the position delta `from`. */
+  constructor(cells: readonly NamedCell[], from: number) {
+    this.#cells = cells
+    this.#indexes = cells.map(({ cell }) => firstEndingAfter(cell, from))
+    this.#heap = new Float64Array(cells.length)
+    for (let cell = 0; cell < cells.length; cell++) this.#heap[cell] = this.#keyOf(cell)
+    this.#heap.sort()
+    this.#readTop()
+  }
+
+  get source(): NamedCell {
+    return this.#cells[this.#cell] as NamedCell
+  }
+
+  /** Of the record in its cell. */
+  get index(): number {
+    return this.#indexes[this.#cell] as number
+  }
+
+  advance(): void {
+    const heap = this.#heap
+    this.#indexes[this.#cell] = this.index + 1
+    const key = this.#keyOf(this.#cell)
+    let at = 0
+    for (let child = 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && (heap[child + 1] as number) < (heap[child] as number)) child++
+      if ((heap[child] as number) >= key) break
+      heap[at] = heap[child] as number
+      at = child
+    }
+    heap[at] = key
+    this.#readTop()
+  }
+
+  #keyOf(cell: number): number {
+    const { deltas } = (this.#cells[cell] as NamedCell).cell
+    const index = this.#indexes[cell] as number
+    return index < deltas.length ? (deltas[index] as number) * this.#cells.length + cell : Number.POSITIVE_INFINITY
+  }
+
+  #readTop(): void {
+    const key = this.#heap[0] ?? Number.POSITIVE_INFINITY
+    this.delta = Math.floor(key / this.#cells.length)
+    if (key !== Number.POSITIVE_INFINITY) this.#cell = (key - this.delta * this.#cells.length) | 0
+  }
+}
+
+function firstEndingAfter({ deltas, starts, bytes }: Cell, delta: number): number {
+  const index = lastUpTo(deltas, delta)
+  return index >= 0 && (deltas[index] as number) + positionsAt(bytes, starts[index] as number) > delta ? index : index + 1
 }

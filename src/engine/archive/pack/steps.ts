@@ -20,10 +20,10 @@ export async function runSteps<T>(share: LoopShare, steps: Steps<T>): Promise<T>
   }
 }
 
-export function* checksumOf(bytes: Buffer): Steps<number> {
+export function* checksumOf(bytes: Buffer, start = 0): Steps<number> {
   let crc = 0
-  for (let at = 0; at < bytes.length; at += STEP_BYTES) {
-    if (at > 0) yield
+  for (let at = start; at < bytes.length; at += STEP_BYTES) {
+    if (at > start) yield
     crc = crc32c(bytes, crc, at, Math.min(bytes.length, at + STEP_BYTES))
   }
   return crc

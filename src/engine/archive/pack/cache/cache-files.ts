@@ -101,7 +101,6 @@ export class CacheFiles {
 
   /** Undefined when the bytes can't be had. The caller checks those that it gets. */
   async read({ file, offset }: FilePlace, skipped: number, length: number): Promise<Buffer | undefined> {
-    this.touch(file)
     const read = this.#reads
       .run(length, async () => (this.#files.has(file) ? await file.handle.read(offset + skipped, length) : undefined))
       .catch(ignoreFailure)

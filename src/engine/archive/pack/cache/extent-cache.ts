@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gets the bytes of pieces with few requests, and keeps them. An extent is a run of neighbouring pieces that came with one request; it is under way, in memory, on the disk, or in both.
+// Gets the bytes of pieces with few requests, and keeps them. An extent is a run of neighbouring pieces that came with one request; it is under way, in memory, on the disk, or both of these.
+import { assert } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ByteRange } from '#contract/client/pack-store'
-import type { Piece } from '../format/pack-directory.ts'
+import type { PackDirectory, Piece } from '../format/pack-directory.ts'
 import type { PieceOrigin } from '../pack-metrics.ts'
 import type { CacheFiles, FilePlace, Tenant } from './cache-files.ts'
 import { Lru } from './lru.ts'
@@ -19,6 +20,8 @@ export interface PackSource {
 
 interface Extent extends ByteRange {
   readonly keys: readonly number[]
+  /** Its pieces in groups that are read from the disk at once. */
+  readonly spans: readonly ByteRange[]
   underWay: Promise<Buffer> | undefined
   /** Also while it waits for the disk. */
   memory: Buffer | undefined
@@ -29,13 +32,21 @@ interface Extent extends ByteRange {
   pinnedUntilMs: number
 }
 
+interface SpanRead {
+  readonly length: number
+  readonly bytes: Promise<Buffer | undefined>
+}
+
 const KIB = 1024
 const MEMORY_BYTES = 32 * KIB * KIB
+/** A read of the disk costs about as much as copying so many bytes, and the next cells of a column are the next that are needed. */
+const SPAN_BYTES = 64 * KIB
+const SPANS_MEMORY_BYTES = 16 * KIB * KIB
 /** What an extent takes beside its bytes. */
 const EXTENT_BYTES = KIB
 /** Of one request, unless a piece is larger: several side by side are faster than a long one. */
 const REQUEST_BYTES_MAX = 4 * KIB * KIB
-/** Unwanted bytes between two pieces that are fetched to save a request. Without room ahead they would be fetched again for each band, so fewer are. */
+/** Unwanted bytes between two pieces that are fetched to save a request. Without room to keep them they would be fetched again for each band. */
 const GAP_BYTES_MAX = 128 * KIB
 const GAP_BYTES_MAX_WITHOUT_ROOM = 8 * KIB
 /** The part of the cache that may be fetched ahead of readers. */
@@ -52,6 +63,7 @@ export class ExtentCache {
     (extent) => EXTENT_BYTES + extent.length,
     (extent) => this.#settle(extent),
   )
+  readonly #spans = new Lru<ByteRange, SpanRead>(SPANS_MEMORY_BYTES, ({ length }) => EXTENT_BYTES + length)
   /** Extents with unread bytes, in the order in which their pins end. */
   readonly #pinned = new Set<Extent>()
   #unreadBytes = 0
@@ -62,7 +74,7 @@ export class ExtentCache {
   }
 
   get memoryBytes(): number {
-    return this.#inMemory.weight
+    return this.#inMemory.weight + this.#spans.weight
   }
 
   /** How much more may be fetched ahead without pushing out what other readers are about to need. `part`: of the room that there is for all. */
@@ -80,25 +92,27 @@ export class ExtentCache {
   }
 
   /** Requests the pieces that are neither here nor under way. Resolves when the requests have ended; failures are told to those who `take`. */
-  async request(source: PackSource, pieces: readonly Piece[], hasRoom: boolean): Promise<void> {
+  async request(source: PackSource, directory: PackDirectory, pieces: readonly Piece[]): Promise<void> {
     const missing = pieces.filter(({ index }) => !this.has(source, index)).sort((a, b) => a.offset - b.offset)
-    const runs = runsOf(missing, hasRoom ? GAP_BYTES_MAX : GAP_BYTES_MAX_WITHOUT_ROOM)
-    await Promise.all(runs.map((run) => this.#fetch(source, run)))
+    let runs = runsOf(missing, GAP_BYTES_MAX, REQUEST_BYTES_MAX)
+    if (bytesOf(runs.map(rangeOf)) > this.roomAhead()) runs = runsOf(missing, GAP_BYTES_MAX_WITHOUT_ROOM, REQUEST_BYTES_MAX)
+    await Promise.all(runs.map((run) => this.#fetch(source, directory.piecesBetween(run[0] as Piece, run.at(-1) as Piece), bytesOf(run))))
   }
 
-  /** The bytes of a piece, not checked, in memory of their own. They are undefined when the disk has failed to give them back. */
+  /** The bytes of a piece, not checked, and perhaps part of a larger buffer. They are undefined when the disk has failed to give them back. */
   async take(source: PackSource, piece: Piece): Promise<{ readonly bytes: Buffer | undefined; readonly from: PieceOrigin }> {
     const key = source.keyBase + piece.index
-    if (!this.#byPiece.has(key)) void this.#fetch(source, [piece])
+    if (!this.#byPiece.has(key)) void this.#fetch(source, [piece], piece.length)
     const extent = this.#byPiece.get(key) as Extent
     const { memory, underWay, place } = extent
-    const skipped = piece.offset - extent.offset
     this.#setUnread(extent, Math.max(0, extent.unreadBytes - piece.length))
-    if (place !== undefined) this.#files?.touch(place.file)
     this.#inMemory.get(extent)
-    const whole = memory ?? (await underWay)
-    if (whole === undefined) return { bytes: place && (await this.#files?.read(place, skipped, piece.length)), from: 'disk' }
-    return { bytes: partOf(whole, skipped, piece.length), from: memory === undefined ? 'archive' : 'memory' }
+    if (place !== undefined) this.#files?.touch(place.file)
+    if (memory !== undefined) return { bytes: partOf(memory, extent, piece), from: 'memory' }
+    if (underWay !== undefined) return { bytes: partOf(await underWay, extent, piece), from: 'archive' }
+    const span = extent.spans.findLast(({ offset }) => offset <= piece.offset) as ByteRange
+    const bytes = await this.#readSpan(extent, span)
+    return { bytes: bytes && partOf(bytes, span, piece), from: 'disk' }
   }
 
   /** The next `take` of the piece asks the archive. */
@@ -108,16 +122,28 @@ export class ExtentCache {
 
   clearMemory(): void {
     this.#inMemory.clear()
+    this.#spans.clear()
   }
 
-  async #fetch(source: PackSource, run: readonly Piece[]): Promise<void> {
-    const [{ offset }, last] = [run[0] as Piece, run.at(-1) as Piece]
-    const range = { offset, length: last.offset + last.length - offset }
+  #readSpan({ place, offset }: Extent, span: ByteRange): Promise<Buffer | undefined> {
+    const known = this.#spans.get(span)
+    if (known !== undefined) return known.bytes
+    assert(place !== undefined && this.#files !== undefined, 'an extent that is neither under way nor in memory is on the disk')
+    const bytes = this.#files.read(place, span.offset - offset, span.length)
+    // A longer span is one piece, and pieces are kept once they are decoded.
+    if (span.length <= SPAN_BYTES) this.#spans.set(span, { length: span.length, bytes })
+    return bytes
+  }
+
+  /** `run`: pieces without gaps between them. */
+  async #fetch(source: PackSource, run: readonly Piece[], wantedBytes: number): Promise<void> {
+    const range = rangeOf(run)
     const underWay = source.lane.request(source.name, range)
-    const keys = run.map(({ index }) => source.keyBase + index)
+    const keys = run.map(({ index }) => source.keyBase + index).filter((key) => !this.#byPiece.has(key))
     const extent: Extent = {
       ...range,
       keys,
+      spans: runsOf(run, 0, SPAN_BYTES).map(rangeOf),
       underWay,
       memory: undefined,
       isBeingWritten: false,
@@ -126,7 +152,7 @@ export class ExtentCache {
       pinnedUntilMs: 0,
     }
     for (const key of keys) this.#byPiece.set(key, extent)
-    this.#setUnread(extent, bytesOf(run))
+    this.#setUnread(extent, wantedBytes)
     const bytes = await underWay.catch(ignoreFailure)
     extent.underWay = undefined
     if (bytes === undefined) return this.#settle(extent)
@@ -170,14 +196,14 @@ export class ExtentCache {
   }
 }
 
-export const bytesOf = (pieces: readonly Piece[]): number => pieces.reduce((sum, { length }) => sum + length, 0)
+export const bytesOf = (ranges: readonly ByteRange[]): number => ranges.reduce((sum, { length }) => sum + length, 0)
 
-/** Ascending pieces, grouped into requests. */
-function runsOf(pieces: readonly Piece[], gapBytesMax: number): Piece[][] {
+/** Ascending pieces, in groups of up to `bytesMax`; a longer piece is a group by itself. */
+function runsOf(pieces: readonly Piece[], gapBytesMax: number, bytesMax: number): Piece[][] {
   const runs: Piece[][] = []
   let [start, end] = [0, Number.NEGATIVE_INFINITY]
   for (const piece of pieces) {
-    if (piece.offset - end > gapBytesMax || piece.offset + piece.length - start > REQUEST_BYTES_MAX) {
+    if (piece.offset - end > gapBytesMax || piece.offset + piece.length - start > bytesMax) {
       runs.push([])
       start = piece.offset
     }
@@ -187,10 +213,11 @@ function runsOf(pieces: readonly Piece[], gapBytesMax: number): Piece[][] {
   return runs
 }
 
-/** A copy, unless it is all: a small piece must not keep a large extent, or a slab of Node's pool, alive. */
-function partOf(whole: Buffer, skipped: number, length: number): Buffer {
-  if (length === whole.length) return whole
-  const part = Buffer.allocUnsafeSlow(length)
-  whole.copy(part, 0, skipped, skipped + length)
-  return part
+function rangeOf(run: readonly Piece[]): ByteRange {
+  const [{ offset }, last] = [run[0] as Piece, run.at(-1) as Piece]
+  return { offset, length: last.offset + last.length - offset }
 }
+
+/** `bytes` are those of `range`. */
+const partOf = (bytes: Buffer, range: ByteRange, { offset, length }: Piece): Buffer =>
+  bytes.subarray(offset - range.offset, offset - range.offset + length)

@@ -4,7 +4,7 @@ import type { LoopShare } from '#base/loop-share'
 import { damagedPack, type Piece } from '../format/pack-directory.ts'
 import type { Decoded } from '../format/piece-codec.ts'
 import type { PackMetrics } from '../pack-metrics.ts'
-import { checksumOf, runSteps, type Steps } from '../steps.ts'
+import { checksumOf, copyInSteps, runSteps, type Steps } from '../steps.ts'
 import type { ExtentCache, PackSource } from './extent-cache.ts'
 import { Lru } from './lru.ts'
 
@@ -68,5 +68,10 @@ export class PieceCache {
 }
 
 function* checkAndDecode<T>(bytes: Buffer, { crc }: Piece, decode: Decode<T>): Steps<T | undefined> {
-  return (yield* checksumOf(bytes)) === crc ? yield* decode(bytes) : undefined
+  if ((yield* checksumOf(bytes)) !== crc) return undefined
+  if (bytes.length === bytes.buffer.byteLength) return yield* decode(bytes)
+  // What is decoded may keep its bytes, and must not keep a whole extent alive by them.
+  const own = Buffer.allocUnsafeSlow(bytes.length)
+  yield* copyInSteps(bytes, own, 0)
+  return yield* decode(own)
 }

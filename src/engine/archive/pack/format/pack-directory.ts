@@ -4,7 +4,7 @@
 //
 //   pack      := column* times* places* head directory              `times` and `places`: one of each for each band
 //   column    := names cell*                                        one cell for each band; most may be empty
-//   names     := (shared n | rest text)*                            ascending by UTF-16 code units; a name begins with `shared` code units of the one before it
+//   names     := (shared n | rest bytes)*                           UTF-8, ascending by UTF-16 code units; a name begins with `shared` bytes of the one before it
 //   cell      := (time z | record)*                                 ascending by position; `time`: append time minus `time` of the band
 //   record    := as in a batch; `topic` counts the names of the column, `position delta` counts from the position of the first band
 //   times     := (position z | time z)*                             a mark for each tenth of a second: its first position and its newest append time
@@ -145,6 +145,13 @@ export class PackDirectory {
 
   piece(index: number): Piece {
     return { index, offset: this.#offsets[index] as number, length: this.lengthOf(index), crc: this.#crcs[index] as number }
+  }
+
+  /** The two pieces, and those between them that are not empty. */
+  piecesBetween(first: Piece, last: Piece): Piece[] {
+    const pieces: Piece[] = []
+    for (let index = first.index; index <= last.index; index++) if (this.lengthOf(index) > 0) pieces.push(this.piece(index))
+    return pieces
   }
 
   encode(): Buffer {

@@ -1,24 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // The pieces of a pack as bytes and in memory. `pack-directory.ts` has the grammar. What is decoded here has passed its CRC.
 import { assert } from '#base/assert'
+import { viewOf } from '#base/byte-copier'
 import { RECORD_HEADER_BYTES } from '#contract/record/record-batch'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
 import { unzigzag, VarintReader, VarintWriter, zigzag } from './varint.ts'
 
-/** Where the fields that a pack sets anew are in a record. */
-export const RECORD_AT = { topic: 4, positionDelta: 8 } as const
+/** Where the fields are in a record. */
+export const RECORD_AT = { topic: 4, attributes: 6, positionDelta: 8 } as const
 
 export interface Decoded {
   /** About what it takes of memory. */
   readonly weightBytes: number
 }
 
-export interface Names extends Decoded {
-  readonly topics: readonly string[]
-}
-
 export interface Cell extends Decoded {
   readonly bytes: Buffer
+  readonly view: DataView
   /** For each record: where it begins, its position delta, and its append time minus that of the band. */
   readonly starts: Uint32Array
   readonly deltas: Uint32Array
@@ -31,54 +29,19 @@ export interface Marks extends Decoded {
   readonly values: readonly number[]
 }
 
-/** What objects take beside their content. */
-const STRING_BYTES = 64
-const PIECE_BYTES = 1024
+/** What a decoded piece takes beside its content. */
+export const PIECE_BYTES = 1024
 /** Small items that one step decodes. */
 const STEP_NUMBERS = 16 * STEP_ITEMS
-
-const isHighSurrogate = (unit: number): boolean => (unit & 0xfc00) === 0xd800
-
-export function sharedLength(a: string, b: string): number {
-  let length = 0
-  while (length < a.length && a.charCodeAt(length) === b.charCodeAt(length)) length++
-  return length
-}
-
-export function* encodeNames(topics: readonly string[]): Steps<Buffer> {
-  const out = new VarintWriter()
-  let before = ''
-  for (const [index, topic] of topics.entries()) {
-    let shared = sharedLength(before, topic)
-    // Half of a character can't be written as UTF-8.
-    if (isHighSurrogate(topic.charCodeAt(shared - 1))) shared--
-    out.number(shared)
-    out.text(topic.slice(shared))
-    before = topic
-    if (index % STEP_ITEMS === 0) yield
-  }
-  return out.written
-}
-
-export function* decodeNames(bytes: Buffer): Steps<Names> {
-  const from = new VarintReader(bytes)
-  const topics: string[] = []
-  let weightBytes = PIECE_BYTES
-  for (let topic = ''; !from.isAtEnd; ) {
-    topic = topic.slice(0, from.number()) + from.text()
-    weightBytes += STRING_BYTES + topic.length
-    if (topics.push(topic) % STEP_ITEMS === 0) yield
-  }
-  return { topics, weightBytes }
-}
 
 /** Keeps `bytes`. */
 export function* decodeCell(bytes: Buffer): Steps<Cell> {
   const from = new VarintReader(bytes)
+  const view = viewOf(bytes)
   let count = 0
   for (; !from.isAtEnd; count++) {
     from.number()
-    const length = bytes.readUInt32BE(from.at)
+    const length = view.getUint32(from.at)
     assert(length >= RECORD_HEADER_BYTES && from.at + length <= bytes.length, 'a record ends within its cell')
     from.at += length
   }
@@ -91,10 +54,10 @@ export function* decodeCell(bytes: Buffer): Steps<Cell> {
   for (let index = 0; index < count; index++) {
     timesMs[index] = unzigzag(from.number())
     starts[index] = from.at
-    deltas[index] = bytes.readUInt32BE(from.at + RECORD_AT.positionDelta)
-    from.at += bytes.readUInt32BE(from.at)
+    deltas[index] = view.getUint32(from.at + RECORD_AT.positionDelta)
+    from.at += view.getUint32(from.at)
   }
-  return { bytes, starts, deltas, timesMs, weightBytes: PIECE_BYTES + bytes.length + tables.byteLength }
+  return { bytes, view, starts, deltas, timesMs, weightBytes: PIECE_BYTES + bytes.length + tables.byteLength }
 }
 
 export class MarksWriter {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Numbers of variable length: seven bits in a byte, the lowest first, the high bit set in all bytes but the last. All safe integers that are not negative.
 import { assert } from '#base/assert'
+import { copyBytes } from '#base/byte-copier'
 
 /** A difference as a number that is not negative: 0, -1, 1, -2 become 0, 1, 2, 3. */
 export const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
@@ -40,18 +41,15 @@ export class VarintWriter {
   }
 
   /** Their length, then the bytes. */
-  bytes(bytes: Buffer): void {
-    this.number(bytes.length)
-    this.#makeRoom(bytes.length)
-    this.#at += bytes.copy(this.#bytes, this.#at)
+  bytes(source: Buffer, start = 0, end = source.length): void {
+    this.number(end - start)
+    this.#makeRoom(end - start)
+    this.#at = copyBytes(this.#bytes, this.#at, source, start, end)
   }
 
   /** Its length in bytes, then UTF-8. */
   text(text: string): void {
-    const length = Buffer.byteLength(text)
-    this.number(length)
-    this.#makeRoom(length)
-    this.#at += this.#bytes.write(text, this.#at)
+    this.bytes(Buffer.from(text))
   }
 
   #makeRoom(length: number): void {
@@ -97,8 +95,6 @@ export class VarintReader {
   }
 
   text(): string {
-    const length = this.number()
-    this.at += length
-    return this.#bytes.toString('utf8', this.at - length, this.at)
+    return this.bytes().toString()
   }
 }

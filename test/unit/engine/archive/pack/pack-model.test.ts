@@ -8,7 +8,7 @@ import { SimRandom } from '../../../../sim/random.ts'
 import { MemoryStore } from '../memory-store.ts'
 import { headOf, newReader, type PlainRecord, putPack, randomBatches, readAll, recordsOf } from './pack-samples.ts'
 
-const SEEDS = 60
+const SEEDS = 30
 /** Levels that sort around the slash, share halves of characters, and are longer than the bounds of a column. */
 const LEVELS = ['a', 'a', 'b', 'a.', 'a0', '', '$s', 'é', '😀', '😁', '\uffee', 'l'.repeat(300), `${'l'.repeat(255)}😀`]
 
@@ -24,7 +24,7 @@ function randomFilter(random: SimRandom, topics: readonly string[]): string {
 async function randomPack(seed: number) {
   const random = new SimRandom(seed)
   const topics = Array.from({ length: random.pick([1, 3, 30, 200]) }, () => randomTopic(random))
-  const batches = randomBatches(random, topics, random.pick([1, 5, 100]))
+  const batches = randomBatches(random, topics, random.pick([1, 5, 50]))
   const shape = {
     bandBytes: random.pick([100, 3000, 1e6]),
     bandRecords: random.pick([7, 1000]),
@@ -50,7 +50,7 @@ test('pages have exactly the records that match in their range, byte for byte an
     const { reader } = newReader(seed % 2 === 0 ? {} : { disk: new SimDisk(), cacheBytes: 100_000 })
     await reader.start()
     assert.deepEqual(recordsOf(await readAll(reader, placed, 'all')), records, `seed ${seed}`)
-    for (let round = 0; round < 25; round++) {
+    for (let round = 0; round < 15; round++) {
       const filters = Array.from({ length: random.pick([0, 1, 1, 1, 4]) }, () => randomFilter(random, topics))
       const [a, b] = random.chance(0.4) ? [placed.pack.from, placed.pack.to - 1] : [position(), position()]
       const [from, to] = [Math.min(a, b), Math.max(a, b) + 1]

@@ -145,3 +145,5 @@ export async function readAll(reader: PackReads, placed: PlacedPack, filters: re
   }
   return batches
 }
+
+export const countOf = (batches: readonly RecordBatch[]): number => batches.reduce((sum, batch) => sum + batch.recordCount, 0)

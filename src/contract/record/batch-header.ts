@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// The header of a batch, for the code that puts batches together. `record-batch` has the grammar.
+import { ATTRIBUTE } from './record-fields.ts'
+
+export interface BatchContent {
+  /** Those that any of the records has. */
+  readonly attributes: number
+  readonly qosMax: number
+  readonly topicCount: number
+  /** Positions that the records take. */
+  readonly recordCount: number
+}
+
+export const BATCH_MAGIC = 0x524d5142 // 'RMQB'
+export const BATCH_VERSION = 1
+export const PACKED_BATCH_VERSION = 2
+export const BATCH_HEADER_BYTES = 48
+
+/** Where the fields are. The CRC covers everything from `checked` on. */
+export const AT = {
+  magic: 0,
+  length: 4,
+  crc: 8,
+  basePosition: 12,
+  appendTime: 20,
+  term: 28,
+  checked: 36,
+  version: 36,
+  flags: 37,
+  topicCount: 38,
+  recordCount: 40,
+  recordsLength: 44,
+} as const
+
+/** Flags of a batch: what its records have, so that most batches are handled without looking into them. */
+export const BATCH_FLAG = {
+  retained: 0x01,
+  sequences: 0x02,
+  keys: 0x04,
+  passed: 0x08,
+  qosShift: 4,
+} as const
+
+/** Writes all of the header but the CRC. `bytes` is the whole batch. */
+export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number): void {
+  const { attributes } = content
+  bytes.writeUInt32BE(BATCH_MAGIC, AT.magic)
+  bytes.writeUInt32BE(bytes.length, AT.length)
+  bytes.fill(0, AT.basePosition, AT.checked)
+  bytes[AT.version] = attributes & ATTRIBUTE.packed ? PACKED_BATCH_VERSION : BATCH_VERSION
+  bytes[AT.flags] =
+    (attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
+    (attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |
+    (attributes & ATTRIBUTE.key ? BATCH_FLAG.keys : 0) |
+    (content.qosMax << BATCH_FLAG.qosShift)
+  bytes.writeUInt16BE(content.topicCount, AT.topicCount)
+  bytes.writeUInt32BE(content.recordCount, AT.recordCount)
+  bytes.writeUInt32BE(recordsEnd - BATCH_HEADER_BYTES, AT.recordsLength)
+}

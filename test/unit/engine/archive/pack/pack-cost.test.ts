@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
+import { FilterSet } from '../../../../../src/engine/log/filter-set.ts'
+import { HandClock } from '../../../hand-clock.ts'
+import { MemoryStore } from '../memory-store.ts'
+import { countOf, headOf, newReader, putPack, readAll, recordsOf, START_MS, sensorBatches, sensorTopic } from './pack-samples.ts'
+
+const KIB = 1024
+const RECORDS = 100_000
+const store = new MemoryStore()
+/** 16 MiB with 100,000 topics. */
+const large = putPack(store, sensorBatches({ topics: RECORDS, records: RECORDS, payloadBytes: 140 }))
+
+async function costOf(filters: readonly string[], reading = {}) {
+  const placed = await large
+  store.reads = []
+  const records = countOf(await readAll(newReader().reader, placed, filters, reading))
+  return { records, requests: store.reads.length, bytes: store.bytesRead, pack: placed.pack }
+}
+
+test('one topic or one prefix of 100,000 costs the directory and one small range', async () => {
+  for (const [filter, count] of [
+    [sensorTopic(54_321), 1],
+    ['plant/543/#', 100],
+    ['plant/543/+', 100],
+  ] as const) {
+    const { records, requests, bytes, pack } = await costOf([filter])
+    assert.deepEqual({ records, requests }, { records: count, requests: 2 }, filter)
+    assert.ok(pack.directoryBytes < 96 * KIB && bytes < 256 * KIB, `${filter}: ${bytes} bytes`)
+  }
+})
+
+test('a reader that begins in the middle of a pack still needs one range', async () => {
+  assert.equal((await costOf(['plant/543/#'], { from: 70_000 })).requests, 2)
+})
+
+test('filters that nothing in the pack can match cost the directory alone', async () => {
+  for (const filter of ['garden/#', 'yard/+/sensor-1', 'plant', '+', 'plant/zz/#'])
+    assert.equal((await costOf([filter])).requests, 1, filter)
+})
+
+test('nearly all absent topics among the present ones cost the directory alone, also with 100,000 topics', async () => {
+  let wasted = 0
+  for (let plant = 0; plant < 100; plant++) wasted += (await costOf([`plant/${10 * plant}/sensor-x`])).requests - 1
+  assert.ok(wasted < 20, `${wasted} of 100`)
+})
+
+test('a reader of everything gets the pack once, with few requests, however small its pages', async () => {
+  const { records, requests, bytes, pack } = await costOf(['#'], { bytesMax: 64 * KIB })
+  assert.equal(records, RECORDS)
+  assert.ok(requests <= 6 && bytes <= pack.bytes, `${requests} requests for ${bytes} bytes`)
+})
+
+test('a reader of everything that asks for short stretches gets no byte twice', async () => {
+  const placed = await large
+  const { reader } = newReader()
+  store.reads = []
+  for (let from = 0; from < RECORDS; from += 10_000) await readAll(reader, placed, ['#'], { from, to: from + 10_000 })
+  assert.ok(store.bytesRead <= placed.pack.bytes, `${store.bytesRead} bytes`)
+})
+
+test('a page ends with the record that fills it', async () => {
+  const placed = await large
+  const request = { filters: new FilterSet(['#']), from: 50, to: RECORDS, bytesMax: 1e9, recordsMax: 1e9 }
+  const { reader } = newReader()
+  assert.equal((await reader.read(placed, { ...request, recordsMax: 7 })).next, 57)
+  assert.equal((await reader.read(placed, { ...request, bytesMax: 10 * 160 })).next, 60)
+})
+
+test('a single position and a time cost small ranges', async () => {
+  const placed = await large
+  const { reader } = newReader()
+  store.reads = []
+  assert.equal(countOf(await reader.fetch(placed, [77_777])), 1)
+  assert.ok((await reader.positionAt(placed, START_MS + 500)) >= 40_000)
+  assert.ok(store.reads.length <= 4 && store.bytesRead < 256 * KIB, `${store.reads.length} requests for ${store.bytesRead} bytes`)
+})
+
+test('a quiet topic does not pay for a busy neighbour', async () => {
+  const builder = new RecordBatchBuilder()
+  const payload = Buffer.alloc(KIB)
+  for (const topic of ['a', ...Array.from({ length: 2000 }, () => 'b'), 'c'])
+    builder.append(builder.topic(topic), 1, 0, 0, -1, payload, payload, 0, KIB)
+  const own = new MemoryStore()
+  const placed = await putPack(own, [builder.build()])
+  assert.equal(countOf(await readAll(newReader().reader, placed, ['a', 'c'])), 2)
+  assert.ok(own.bytesRead < 4 * KIB, `${own.bytesRead} bytes`)
+})
+
+test('lone messages cost their record and a few bytes', async () => {
+  const batches = sensorBatches({ topics: 50, records: 5000, payloadBytes: 10, batchRecords: 1 })
+  const { pack } = await putPack(new MemoryStore(), batches)
+  assert.ok(pack.bytes < 5000 * (30 + 5), `${pack.bytes} bytes`)
+})
+
+test('a record that is larger than every cache comes back whole, between small ones', async () => {
+  const builder = new RecordBatchBuilder()
+  const payload = Buffer.alloc(33 * KIB * KIB, 'pattern')
+  for (const size of [5, payload.length, 300 * KIB, 7]) builder.append(builder.topic('t'), 1, 0, 0, -1, payload, payload, 0, size)
+  const batches = [builder.build()]
+  const found = recordsOf(await readAll(newReader().reader, await putPack(new MemoryStore(), batches), ['t']))
+  assert.ok(found.length === 4 && recordsOf(batches).every(({ content }, at) => content === found[at]?.content))
+})
+
+/** Each look at it takes longer than the share of a turn, so a turn has room for one step. */
+class BusyClock extends HandClock {
+  override monotonic(): number {
+    this.nowMs += 10
+    return this.nowMs
+  }
+
+  async turnsOf(work: Promise<unknown>): Promise<number> {
+    let [turns, isDone] = [0, false]
+    const done = work.finally(() => {
+      isDone = true
+    })
+    for (; !isDone; turns += this.endTurn() ? 1 : 0) await new Promise(setImmediate)
+    await done
+    return turns
+  }
+}
+
+test('writing and reading leave the loop to others every few thousand records, and within a large record', async () => {
+  for (const [records, payloadBytes] of [
+    [40_000, 1],
+    [1, 8 * KIB * KIB],
+  ] as const) {
+    const batches = sensorBatches({ topics: 1, records, payloadBytes })
+    const clock = new BusyClock()
+    assert.ok((await clock.turnsOf(writePack(clock, headOf(batches), batches))) >= 40)
+    const placed = await putPack(new MemoryStore(), batches)
+    assert.ok((await clock.turnsOf(readAll(newReader({ clock }).reader, placed, ['#'], { bytesMax: 1e9 }))) >= 40)
+  }
+})
