@@ -72,7 +72,7 @@ function appendRandom(random: SimRandom, builder: RecordBatchBuilder, topic: num
   let attributes = random.pick([0, 1, 2])
   for (const name of ['retain', 'expiry', 'sequence', 'epoch', 'headers', 'key'] as const)
     if (random.chance(0.2)) attributes |= ATTRIBUTE[name]
-  const [headers, key] = [random.bytes(7), random.bytes(3)]
+  const [headers, key] = [random.bytes(7), Buffer.from(random.bytes(3))]
   builder.append(topic, attributes, random.uint32() * 1000, START_MS, 17, headers, payload, 0, payload.length, delta, key, 4)
   return 1
 }
