@@ -409,7 +409,9 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
    */
   async #disown(name: string): Promise<void> {
     const record = this.#owners.record(name)
-    if (record?.owner?.node !== this.#side.standing.life.node || this.#taking.has(name) || this.#disowning.has(name)) return
+    // A broker that is starting knows no records yet, nor its own life.
+    if (record?.owner === undefined || record.owner.node !== this.#side.standing.life.node) return
+    if (this.#taking.has(name) || this.#disowning.has(name)) return
     this.#disowning.add(name)
     await this.#closeRecord(record).catch(forgiven)
     this.#disowning.delete(name)

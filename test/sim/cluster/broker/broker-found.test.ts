@@ -16,6 +16,7 @@ const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [60_185, 'a message of QoS 2 is refused when it comes again, and the next one under its packet id is taken for it'],
   [70_228, 'a node that has just started says that a log which it does not know yet is empty'],
   [310_034, 'a message that an ended session left without an answer comes after those of the next session, as it may'],
+  [402_026, 'a node that is asked for a shared group before it has registered ends itself'],
 ]
 
 for (const [seed, what] of FOUND)
