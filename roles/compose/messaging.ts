@@ -22,6 +22,7 @@ import {
   KafkaFormat,
 } from '#protocol'
 import type { RaftHost } from '#raft'
+import { Searches } from '#search'
 import type { AdminView, NodeView, OtherApis } from '../admin.ts'
 import { raftGroupReport } from '../group-ids.ts'
 import type { NodeArchives } from './archives.ts'
@@ -90,9 +91,10 @@ export function composeMessaging(
   const keepers = (): readonly number[] => (cluster?.side.others() ?? []).filter((node) => !isBrokerNode(node))
   const stored = topicsAnywhere(nodes, engine.topics, keepers)
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
-  const routes = [...broker.routes(nodes, stored), ...engineRoutes(nodes, stored, engine), ...connecting, ...kafka.routes]
+  const searches = new Searches(ports, engine, properties.decode)
+  const routes = [...broker.routes(nodes, stored, searches), ...engineRoutes(nodes, stored, engine), ...connecting, ...kafka.routes]
   return {
-    components: [topics, connectors.definitions, engine, broker, claims, ...kafka.components, connectors],
+    components: [topics, connectors.definitions, engine, broker, claims, ...kafka.components, connectors, searches],
     routes,
     connections: () => broker.connections,
     ingest: connectors.ingest,

@@ -14,7 +14,7 @@ export interface Bundle {
 
 const PROGRAM = 'dist/roles/robustmq.cjs'
 /** Modules that run in threads of their own, where the main script is out of reach. */
-const THREADS: readonly string[] = ['dist/roles/config-thread.js']
+const THREADS: readonly string[] = ['dist/roles/config-thread.js', 'dist/roles/search-thread.js']
 const PAGES = 'dist/console'
 /** Where set-up has put the binary that works. */
 const ROCKSDB = 'node_modules/rocksdb/build/Release/leveldown.node'

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Work that would hold the loop for long, in a thread of its own.
 import { MessageChannel, receiveMessageOnPort, type TransferListItem, Worker } from 'node:worker_threads'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Thread, Threads } from '#base/port/threads'
 import { programModule } from './program/program-files.ts'
 
 /** Short-lived values are what such work makes most of; with less room, the thread is busy collecting them. */
@@ -34,5 +37,46 @@ export async function runThread(name: string, input: unknown): Promise<Iterable<
       for (let piece = receiveMessageOnPort(port1); piece !== undefined; piece = receiveMessageOnPort(port1)) yield piece.message as unknown
       port1.close()
     },
+  }
+}
+
+/** Threads that stay, and do one job after the other. */
+export const nodeThreads: Threads = { start: (module, heapBytesMax) => new NodeThread(module, heapBytesMax) }
+
+class NodeThread implements Thread {
+  readonly #worker: Worker
+  #asker: { resolve(result: unknown): void; reject(reason: Error): void } | undefined
+  /** Why the thread has ended. */
+  #failure: Error | undefined
+
+  constructor(name: string, heapBytesMax: number) {
+    const module = programModule(name)
+    this.#worker = new Worker(module, {
+      eval: typeof module === 'string',
+      resourceLimits: { maxOldGenerationSizeMb: heapBytesMax / 2 ** 20 },
+    })
+    this.#worker.on('message', (result) => this.#asker?.resolve(result))
+    this.#worker.on('error', (cause: NodeJS.ErrnoException) => {
+      const isOutOfMemory = cause.code === 'ERR_WORKER_OUT_OF_MEMORY'
+      this.#fail(isOutOfMemory ? new PlatformError(ERROR_CODES.tooLarge, 'the work takes too much memory', { cause }) : cause)
+    })
+    this.#worker.on('exit', () => this.#fail(new Error(`the thread ${name} has ended`)))
+  }
+
+  ask(job: unknown, moved: readonly ArrayBuffer[]): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      if (this.#failure !== undefined) return reject(this.#failure)
+      this.#asker = { resolve, reject }
+      this.#worker.postMessage(job, moved)
+    })
+  }
+
+  async end(): Promise<void> {
+    await this.#worker.terminate()
+  }
+
+  #fail(reason: Error): void {
+    this.#failure ??= reason
+    this.#asker?.reject(this.#failure)
   }
 }

@@ -59,6 +59,9 @@ suite('one file', { skip: process.platform !== 'linux' && 'it is made for Linux'
     const file = join(directory, 'config.toml')
     const nodes = run(['ctl', 'nodes', '--config', file, '--set', `http_port=${server.httpPort}`])
     assert.match(nodes, /\b1\b/)
+    // The thread of searches is a script of its own, and loads the codec of properties when it is asked for them.
+    const search = ['messages', 'search', 'plant/#', 'payload == "hello" && size(properties) == 0']
+    assert.match(run(['ctl', ...search, '--config', file, '--set', `http_port=${server.httpPort}`]), /plant\/line1/)
     const backup = join(directory, 'one.backup')
     run(['ctl', 'backup', backup, '--config', file, '--set', `http_port=${server.httpPort}`])
     assert.match(run(['restore', backup, '--set', `data_path=${directory}/restored`]), /\S/)

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const EXECUTABLE = fileURLToPath(new URL('../../roles/robustmq.cjs', import.meta.url))
+export const EXECUTABLE = fileURLToPath(new URL('../../roles/robustmq.cjs', import.meta.url))
 
 export interface ServerOptions {
   readonly directory: string

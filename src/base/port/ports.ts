@@ -15,6 +15,7 @@ import type { Network } from './network.ts'
 import type { Probe } from './probe.ts'
 import type { Random } from './random.ts'
 import type { SourceClients } from './source-client.ts'
+import type { Threads } from './threads.ts'
 
 export interface Ports {
   readonly clock: Clock
@@ -29,6 +30,8 @@ export interface Ports {
   /** Absent where there is nobody outside, as in the simulator. */
   readonly http?: HttpClient
   readonly sources: SourceClients
+  /** Absent in the simulator. */
+  readonly threads?: Threads
   /** Absent where there is nothing outside, as in the simulator. */
   readonly backends?: Backends
   /** Variables that the process was started with. Absent for none. */

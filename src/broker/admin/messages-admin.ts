@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about messages: publishing one, and looking at those that are stored.
+// Routes about messages: publishing one, and looking at or searching those that are stored.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/rfc3339'
-import { isValidFilter } from '#base/topic-filter'
 import type { MessageClient, MessageProperties, ReadStart, StoredMessage } from '#contract/client/message-client'
-import { type ApiRoute, COUNT_GIVEN, JSON_VALUE, route, TIME, TIME_GIVEN, withField } from '#contract/http/route'
-import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn } from './payload-admin.ts'
+import type { SearchClient, SearchRange } from '#contract/client/search-client'
+import { type ApiRoute, COUNT_GIVEN, JSON_VALUE, route, TIME, withField } from '#contract/http/route'
+import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
+import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
 
 /** Room for the largest payloads that people publish by hand, in base64. */
 const PUBLISH_BYTES_MAX = 24 * 1024 * 1024
 /** Of one answer: a page of large messages has fewer. */
 const PAGE_MAX = 1000
-const FILTER = z.string().refine(isValidFilter, 'expected a topic filter: "+" and "#" alone in their level, "#" in the last')
 /** The length of a text in a packet has two bytes, and a character at most four. */
 const SHORT = z.string().max(16_383)
 
@@ -43,7 +44,10 @@ const MESSAGE = z
   })
   .meta({ id: 'Message' })
 
-export const messageRoutes = (messages: MessageClient): readonly ApiRoute[] => [publishRoute(messages), readRoute(messages)]
+export const messageRoutes = (messages: MessageClient, searches: SearchClient, clock: Clock): readonly ApiRoute[] => [
+  publishRoute(messages),
+  readRoute(messages, searches, clock),
+]
 
 function publishRoute(messages: MessageClient): ApiRoute {
   const body = z
@@ -83,47 +87,69 @@ function publishRoute(messages: MessageClient): ApiRoute {
   )
 }
 
-function readRoute(messages: MessageClient): ApiRoute {
-  const query = z.object({
-    topic: FILTER.describe('Topic or filter.'),
-    limit: z.coerce.number().int().min(1).max(PAGE_MAX).default(100),
-    from: z
-      .union([z.enum(['newest', 'earliest']), COUNT_GIVEN, TIME_GIVEN.transform((timeMs) => ({ timeMs }))])
-      .default('newest')
-      .describe('"newest": the last ones; "earliest", an offset, or a time (RFC 3339).'),
-    after: z
-      .string()
-      .max(16_384)
-      .optional()
-      .describe('`meta.next` of an earlier page: goes on behind it, also with what has been published since.'),
-    payload: PAYLOAD_FORM,
-  })
+const READ_QUERY = z.object({
+  topic: FILTER,
+  limit: z.coerce.number().int().min(1).max(PAGE_MAX).default(100),
+  from: z
+    .string()
+    .default('newest')
+    .describe(`"newest": the last ones; "earliest", an offset, or a time: ${TIME_FORMS}. A number is a time only together with \`to\`.`),
+  to: z.string().optional().describe('The first time that is left out.'),
+  where: WHERE,
+  order: z.enum(['oldest', 'newest']).optional().describe('Which come first. By default the newest, unless `from` says where to begin.'),
+  after: AFTER.describe('`meta.next` of an earlier page: goes on behind it, outside a search also with what has been published since.'),
+  payload: PAYLOAD_FORM,
+})
+type ReadQuery = z.output<typeof READ_QUERY>
+
+/** With `to`, `where` or `order` the request is a search, which has an end and a budget. Without them it pages through the logs for ever (D-940). */
+function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
   return route(
     {
       method: 'get',
       path: '/messages',
       tag: 'Messages',
-      summary: 'Look at stored messages',
+      summary: 'Look at stored messages, or search them with `where`, `to` or `order`',
       role: 'viewer',
-      query,
-      reply: z.object({ data: z.array(MESSAGE), meta: z.object({ next: z.string() }) }),
+      query: READ_QUERY,
+      reply: z.object({ data: z.array(MESSAGE), meta: COVERAGE.partial() }),
+      failures: SEARCH_FAILURES,
     },
-    async ({ query: { topic, limit, from, after, payload } }) => {
-      const start: ReadStart = after === undefined ? startOf(from) : { kind: 'after', cursor: after }
-      const page = await withField('query.after', () => messages.read(topic, start, limit))
-      return { data: page.messages.map((message) => shownOf(message, payload)), meta: { next: page.next } }
+    async ({ query, isAbandoned }) => {
+      const { topic, limit, to, where, order, after, payload } = query
+      const nowMs = clock.realtime()
+      const start = startOf(query, nowMs)
+      if (to === undefined && where === undefined && order === undefined) {
+        const place: ReadStart = after === undefined ? start : { kind: 'after', cursor: after }
+        const page = await withField('query.after', () => messages.read(topic, place, limit))
+        return { data: page.messages.map((message) => shownOf(message, payload)), meta: { next: page.next } }
+      }
+      const range = rangeOf(start, query, nowMs)
+      const found = accepted(
+        await searches.find({ filter: topic, range, where, after, limit, payloadBytesMax: SHOWN_BYTES_MAX, isAbandoned }),
+      )
+      return { data: found.messages.map((message) => shownOf(message, payload, message.payloadBytes)), meta: coverageOf(found) }
     },
   )
 }
 
-function startOf(from: 'newest' | 'earliest' | number | { readonly timeMs: number }): ReadStart {
-  if (typeof from === 'string') return { kind: from }
-  return typeof from === 'number' ? { kind: 'offset', offset: from } : { kind: 'time', timeMs: from.timeMs }
+function startOf({ from, to }: ReadQuery, nowMs: number): ReadStart {
+  if (from === 'newest' || from === 'earliest') return { kind: from }
+  const offset = to === undefined ? COUNT_GIVEN.safeParse(from).data : undefined
+  return offset === undefined ? { kind: 'time', timeMs: timeIn('from', from, nowMs) } : { kind: 'offset', offset }
+}
+
+function rangeOf(start: ReadStart, { to, order }: ReadQuery, nowMs: number): SearchRange {
+  const fromMs = start.kind === 'time' ? start.timeMs : 0
+  const toMs = to === undefined ? Number.POSITIVE_INFINITY : timeIn('to', to, nowMs)
+  if (fromMs > toMs) throw problemIn('from', 'expected a time before `to`')
+  const isNewestFirst = order === undefined ? start.kind === 'newest' : order === 'newest'
+  return { fromMs, toMs, fromOffset: start.kind === 'offset' ? start.offset : 0, isNewestFirst }
 }
 
 const bytesOf = (base64: string | undefined): Buffer | undefined => (base64 === undefined ? undefined : Buffer.from(base64, 'base64'))
 
-function shownOf(message: StoredMessage, form: PayloadForm) {
+function shownOf(message: StoredMessage, form: PayloadForm, payloadBytes?: number) {
   const { topic, partition, offset, storedMs, expiryMs, qos, retain, payload, properties } = message
   return {
     topic,
@@ -133,7 +159,7 @@ function shownOf(message: StoredMessage, form: PayloadForm) {
     ...(expiryMs !== 0 && { expiresAt: formatRfc3339(expiryMs) }),
     qos,
     retain,
-    ...payloadIn(form, payload),
+    ...payloadIn(form, payload, payloadBytes),
     ...shownProperties(properties),
   }
 }

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { JSON_VALUE } from '#contract/http/route'
 
 /** Bytes of a payload that are shown. */
-const SHOWN_BYTES_MAX = 64 * 1024
+export const SHOWN_BYTES_MAX = 64 * 1024
 
 export const PAYLOAD_FORM = z
   .enum(['auto', 'text', 'json', 'hex', 'base64'])

@@ -4,6 +4,7 @@ import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { EveryNode } from '#contract/client/every-node'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { SearchClient } from '#contract/client/search-client'
 import type { TopicDirectory } from '#contract/client/topic-directory'
 import type { ApiRoute } from '#contract/http/route'
 import type { DelayedMessages, Publisher, ShardRouter, ShardStore, ShareRegistry } from '#messaging'
@@ -14,6 +15,7 @@ import { diagnosisRoute } from '../admin/diagnosis-admin.ts'
 import { eventsRoute } from '../admin/events-admin.ts'
 import { messageRoutes } from '../admin/messages-admin.ts'
 import { retainedRoutes } from '../admin/retained-admin.ts'
+import { seriesRoute } from '../admin/search-admin.ts'
 import { sessionRoutes } from '../admin/sessions-admin.ts'
 import { sharedGroupRoute } from '../admin/shared-groups-admin.ts'
 import { slowSubscriptionRoute } from '../admin/slow-subscriptions-admin.ts'
@@ -86,6 +88,7 @@ export interface ProtocolParts {
 export function brokerRoutes(
   nodes: EveryNode,
   topics: TopicDirectory,
+  searches: SearchClient,
   shown: ShownParts,
   { managed, file, ports }: SecurityParts,
   { tenant, properties, connections }: ProtocolParts,
@@ -111,7 +114,8 @@ export function brokerRoutes(
     topicMetricsRoute(traffic),
     eventsRoute(nodes, shown.events, clock),
     traceRoute(nodes, shown.traces, connections, clock),
-    ...messageRoutes(messages),
+    ...messageRoutes(messages, searches, clock),
+    seriesRoute(searches, clock),
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed),
     ...schemaRoutes(shown.schemas, shown.guards),

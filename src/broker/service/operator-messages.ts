@@ -7,6 +7,7 @@ import { isValidTopic, matches } from '#base/topic-filter'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import type { MessageClient, MessagePage, MessageProperties, NewMessage, ReadStart, StoredMessage } from '#contract/client/message-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { storedMessageOf } from '#contract/record/stored-message'
 import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#messaging'
 
 /** Of one read of a log; a page has at most so much of each. */
@@ -132,22 +133,9 @@ export class OperatorMessages implements MessageClient {
   #messagesOf(log: LogId, batch: RecordBatch): readonly StoredMessage[] {
     const cursor = new RecordCursor()
     const messages: StoredMessage[] = []
-    const partition = this.#store.describe(log)?.partition
+    const described = this.#store.describe(log) ?? { id: log }
     cursor.reset(batch)
-    while (cursor.next()) {
-      messages.push({
-        topic: batch.topics[cursor.topic] as string,
-        log,
-        ...(partition && { partition: partition.index }),
-        offset: cursor.position,
-        storedMs: batch.appendTimeMs,
-        expiryMs: cursor.expiryMs,
-        qos: cursor.qos,
-        retain: cursor.retain,
-        payload: batch.bytes.subarray(cursor.payloadStart, cursor.end),
-        properties: this.#properties.decode(batch.bytes.subarray(cursor.headersStart, cursor.headersEnd)),
-      })
-    }
+    while (cursor.next()) messages.push(storedMessageOf(described, batch, cursor, (headers) => this.#properties.decode(headers)))
     return messages
   }
 }

@@ -4,6 +4,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { toPathSegment } from '#base/path-segment'
 import type { Clock } from '#base/port/clock'
+import type { Aggregate } from '#contract/client/search-client'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'
 import { type Answer, type Call, callAdmin, type Target } from './admin-client.ts'
@@ -13,6 +14,7 @@ import { completionOf } from './completion.ts'
 import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
 import { FIRST_OPERATOR, findTarget, findUrl, forgetLogin, keepLogin, logIn } from './login.ts'
+import { SeriesParts, type SeriesRow } from './series-parts.ts'
 import type { HttpRequest, Shell } from './shell.ts'
 
 /** 0 done, 1 failed, 2 wrong usage or configuration. */
@@ -78,6 +80,7 @@ async function carryOut(order: Order, shell: Shell): Promise<ExitCode> {
 
 async function once(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
   if (command.shows === 'pages') return showPages(shell, target, command, values, common)
+  if (command.shows === 'series') return showSeries(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
   const saving = { send: (request: HttpRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
@@ -103,7 +106,7 @@ async function once(shell: Shell, target: Target, command: Command, values: Valu
 
 interface Page {
   readonly data: readonly unknown[]
-  readonly meta: { readonly next?: string; readonly total?: number; readonly missingNodes?: readonly number[] }
+  readonly meta: { readonly next?: string; readonly total?: number; readonly missingNodes?: readonly number[]; readonly skipped?: number }
 }
 
 async function showPages(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
@@ -112,6 +115,7 @@ async function showPages(shell: Shell, target: Target, command: Command, values:
   let left = common.limit ?? LIMIT_DEFAULT
   let after: string | undefined
   let total: number | undefined
+  let skipped = 0
   const missing = new Set<number>()
   do {
     const limit = Math.min(left, PAGE_MAX)
@@ -126,15 +130,49 @@ async function showPages(shell: Shell, target: Target, command: Command, values:
     output.add(page.data)
     left -= page.data.length
     // A page may be empty although more follow: the node has looked at much that a filter leaves out.
-    after = page.data.length === 0 && command.isEndless ? undefined : page.meta.next
+    after = page.data.length === 0 && (command.isEndless || page.meta.next === after) ? undefined : page.meta.next
+    skipped += page.meta.skipped ?? 0
     total = page.meta.total
     for (const node of page.meta.missingNodes ?? []) missing.add(node)
   } while (after !== undefined && left > 0)
   output.end()
   tellMissing(shell, { meta: { missingNodes: [...missing] } })
+  tellSkipped(shell, skipped)
   if (after !== undefined && !command.isEndless)
     shell.err(`there are more${total === undefined ? '' : `, ${total} in all`}: --limit NUMBER or --all shows them\n`)
   return 0
+}
+
+interface SeriesPart {
+  readonly data: readonly SeriesRow[]
+  readonly meta: { readonly next?: string; readonly fn: Aggregate; readonly skipped: number }
+}
+
+/** Nothing is shown before the last part has come: any part may change any row. */
+async function showSeries(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const call = callOf(command, values)
+  const parts = new SeriesParts()
+  let after: string | undefined
+  let skipped = 0
+  do {
+    const query = { ...call.query, partial: true, ...(after !== undefined && { after }) }
+    const answer = await callAdmin(shell, target, command, { ...call, query })
+    if (answer.kind === 'failed') return fail(shell, answer)
+    const { data, meta } = answer.reply as SeriesPart
+    parts.add(data, meta.fn)
+    skipped += meta.skipped
+    after = meta.next
+  } while (after !== undefined)
+  const columns = command.columns.filter(({ path }) => path !== 'topic' || values.has('query.by'))
+  const output = new ListOutput(shell, { ...command, columns }, common.isJson)
+  output.add(parts.rows)
+  output.end()
+  tellSkipped(shell, skipped)
+  return 0
+}
+
+function tellSkipped(shell: Shell, count: number): void {
+  if (count > 0) shell.err(`skipped ${count} that the expressions do not fit: no JSON, or a field is missing\n`)
 }
 
 /** What is shown is not all that there is when a node did not answer. */

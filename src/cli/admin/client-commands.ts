@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about clients, their sessions, and messages.
+import { AGGREGATES } from '#contract/client/search-client'
 import { type Command, columns, command, type Option, operand, option } from './command.ts'
 
 const CLIENT = operand('CLIENT-ID', 'path.clientId', 'Id of the client')
@@ -8,6 +9,19 @@ const OF_CLIENT = option('client-id ID', 'query.clientId', 'Only of this client'
 const FROM_ADDRESS = option('address HOST', 'query.address', 'Only of clients that connect from HOST')
 const RETAINED_TOPIC = operand('TOPIC', 'path.topic', 'Topic')
 const PAYLOAD = option('payload FORM', 'query.payload', 'How payloads are shown', ['auto', 'text', 'json', 'hex', 'base64'])
+
+const TOPICS = operand('TOPIC', 'query.topic', 'Topic or filter')
+const TIMES = '2026-01-31T09:30:00Z, 2026-01-31 or now-1h'
+const START = option('from START', 'query.from', `newest (default), earliest, an offset, or a time as ${TIMES}`)
+const END = option('to TIME', 'query.to', 'Only messages that were stored before TIME')
+const MESSAGE_COLUMNS = columns(
+  'TOPIC topic',
+  'OFFSET offset number',
+  'STORED storedAt time',
+  'QOS qos number',
+  'BYTES payloadBytes bytes',
+  'PAYLOAD payload',
+)
 
 const clientIdWith = (help: string): Option => option('client-id TEXT', 'query.clientId', help)
 const seconds = (help: string): Option => option('seconds NUMBER', 'query.seconds', `${help} (default 1, at most 60)`, 'number')
@@ -191,16 +205,35 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
   command('messages list', 'GET /messages', 'Look at stored messages', {
     shows: 'pages',
     isEndless: true,
-    operands: [operand('TOPIC', 'query.topic', 'Topic or filter')],
-    options: [option('from START', 'query.from', 'newest (default), earliest, an offset, or a time as 2026-01-31T09:30:00Z'), PAYLOAD],
-    columns: columns(
-      'TOPIC topic',
-      'OFFSET offset number',
-      'STORED storedAt time',
-      'QOS qos number',
-      'BYTES payloadBytes bytes',
-      'PAYLOAD payload',
-    ),
+    isImplied: true,
+    operands: [TOPICS],
+    options: [START, PAYLOAD],
+    columns: MESSAGE_COLUMNS,
+  }),
+  command('messages search', 'GET /messages', 'Find stored messages by time and content', {
+    shows: 'pages',
+    operands: [TOPICS, operand('CONDITION', 'query.where', "Such as 'payload.temp > 30'; true for all messages")],
+    options: [
+      START,
+      END,
+      option('order FIRST', 'query.order', 'Which come first (default newest, with --from oldest)', ['newest', 'oldest']),
+      PAYLOAD,
+    ],
+    columns: MESSAGE_COLUMNS,
+  }),
+  command('messages series', 'GET /series', 'Count stored messages, or sum up a value of them, by interval', {
+    shows: 'series',
+    operands: [TOPICS],
+    options: [
+      option('from TIME', 'query.from', `As ${TIMES} (default an hour before --to)`),
+      END,
+      option('every DURATION', 'query.every', 'Length of the intervals, such as 30s or 1d'),
+      option('where CONDITION', 'query.where', "Only messages that meet it: 'payload.temp > 30'"),
+      option('value EXPRESSION', 'query.value', 'A number of each message: payload.temp'),
+      option('fn FUNCTION', 'query.fn', 'What is made of the values (default avg, without --value count)', AGGREGATES),
+      option('by WHAT', 'query.by', 'A series for each topic', ['topic']),
+    ],
+    columns: columns('TIME time time', 'TOPIC topic', 'VALUE value number', 'MESSAGES count number'),
   }),
   command('retained list', 'GET /retained', 'List retained messages', {
     shows: 'pages',

@@ -84,8 +84,9 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   if (commands.length === 0) return misused(`ctl ${noun} is not a command${hint(noun, [...NOUNS, 'cluster'], 'ctl ')}`, '')
   const rest = words.toSpliced(words.indexOf(noun), 1)
   const word = nounOf(rest, commands.flatMap(optionsOf))
-  // Where there is only one, it goes without saying: ctl messages plant/line1.
-  const verb = commands.length === 1 && commands[0]?.words !== `${noun} ${word}` ? undefined : word
+  // The only verb of a noun goes without saying, and so does one that is implied: ctl messages plant/line1.
+  const isOptional = commands.length === 1 || commands.some(({ isImplied }) => isImplied)
+  const verb = isOptional && commands.every((command) => command.words !== `${noun} ${word}`) ? undefined : word
   const found = commandOf(noun, verb, commands)
   if (found === undefined) {
     if (isHelp) return { kind: 'help', about: noun }

@@ -73,15 +73,17 @@ export interface Command {
   readonly options: readonly Option[]
   readonly secrets: readonly Secret[]
   /**
-   * 'pages', 'list', 'lines' and 'events' have columns; 'lines' are a list of sentences, which no table cuts. 'one' shows all that the API says. 'nothing' says `done`. 'events' come until the
+   * 'pages', 'series' (which comes in parts that are added up), 'list', 'lines' and 'events' have columns; 'lines' are a list of sentences, which no table cuts. 'one' shows all that the API says. 'nothing' says `done`. 'events' come until the
    * node or the user ends them. 'backup' saves the answer in the file of the place `local.file`, and shows what it holds.
    */
-  readonly shows: 'pages' | 'list' | 'lines' | 'events' | 'one' | 'nothing' | 'backup'
+  readonly shows: 'pages' | 'series' | 'list' | 'lines' | 'events' | 'one' | 'nothing' | 'backup'
   readonly columns: readonly Column[]
   /** Said when it is done; {clientId} is the operand of that place. */
   readonly done: string
   /** Its last page, too, says where to go on: later entries may follow. */
   readonly isEndless: boolean
+  /** Of a list: a word after the noun that is no verb is its operand. */
+  readonly isImplied?: boolean
 }
 
 type Parts = Partial<Omit<Command, 'words' | 'call' | 'text'>>

@@ -2,8 +2,8 @@
 // Looks into the table of a connector before anybody runs it.
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { compileExpression } from '#search'
 import { type ConnectorTable, schemaOf, TYPES } from './definition.ts'
-import { compileExpression } from './expression.ts'
 import { type Mistake, mistakesIn } from './mistake.ts'
 import { misnamedIn, resolveSecrets, type SecretPlaces } from './secrets.ts'
 

@@ -2,7 +2,7 @@
 // A record that was read from a log for a connector. It is in memory until the target has it, so its payload is a copy and holds no page of the log.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import { payloadJson } from '../sink/payload-json.ts'
+import { payloadJson } from '#contract/record/payload'
 import type { SinkRecord } from '../sink/sink.ts'
 
 /** What is the same for all records of a connector. */

@@ -3,8 +3,8 @@
 //
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
 import { formatRfc3339 } from '#base/rfc3339'
+import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from './sink.ts'
-import { payloadOf } from './template.ts'
 
 /** The payload stands in it as JSON when it is JSON, as text when it is text, else in base64. */
 export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>> {

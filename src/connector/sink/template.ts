@@ -7,6 +7,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/rfc3339'
+import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from './sink.ts'
 
 /** What a place can begin with. */
@@ -107,12 +108,6 @@ export const textOf = (value: unknown): string =>
 
 /** For messages: as it was written. */
 export const placeName = (place: Place): string => `\${${place.join('.')}}`
-
-/** Text when it is text, else the bytes. */
-export function payloadOf({ payload }: SinkRecord): string | Buffer {
-  const text = payload.toString()
-  return text.includes('\ufffd') && !payload.equals(Buffer.from(text)) ? payload : text
-}
 
 function memberAt(value: unknown, keys: readonly string[]): unknown {
   let found = value

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A message as it has come from another system. Templates and expressions see it like one that was stored here.
 import type { MessageProperties } from '#contract/client/message-client'
-import { payloadJson } from '../sink/payload-json.ts'
+import { payloadJson } from '#contract/record/payload'
 import type { SinkRecord } from '../sink/sink.ts'
 
 const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})

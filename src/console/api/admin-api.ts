@@ -41,9 +41,9 @@ export class AdminApi {
     this.#askLogin = askLogin
   }
 
-  /** `path`: below /api/v1. */
-  get<T>(path: string): Promise<T> {
-    return this.#withLogin((token) => call<T>('GET', path, { token }))
+  /** `path`: below /api/v1. `signal` calls the request off. */
+  get<T>(path: string, signal?: AbortSignal): Promise<T> {
+    return this.#withLogin((token) => call<T>('GET', path, { token, ...(signal && { signal }) }))
   }
 
   /** As `get`; undefined for what does not exist. */

@@ -24,6 +24,7 @@ import { KafkaTopicsPage } from './kafka/kafka-topics.tsx'
 import { LoginDialog, LoginPage } from './login.tsx'
 import { DelayedPage } from './message/delayed.tsx'
 import { RetainedPage } from './message/retained.tsx'
+import { SearchPage } from './message/search-page.tsx'
 import { TopicPage } from './message/topic.tsx'
 import { TopicsPage } from './message/topics.tsx'
 import { EventsPage } from './now/events.tsx'
@@ -44,6 +45,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['subscriptions', ['Subscriptions', SubscriptionsPage]],
   ['shared-groups', ['Shared groups', SharedGroupsPage]],
   ['topics', ['Topics', TopicsPage]],
+  ['search', ['Search', SearchPage]],
   ['retained', ['Retained messages', RetainedPage]],
   ['delayed', ['Delayed messages', DelayedPage]],
   ['schemas', ['Schemas', SchemasPage]],

@@ -26,6 +26,7 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
     'Messages',
     [
       ['topics', 'Topics'],
+      ['search', 'Search'],
       ['retained', 'Retained'],
       ['delayed', 'Delayed'],
       ['schemas', 'Schemas'],

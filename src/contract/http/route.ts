@@ -32,6 +32,8 @@ export interface RouteRequest<P, Q, B> {
   readonly query: Q
   readonly body: B
   readonly caller: Caller
+  /** The caller has closed the connection: long work looks at this now and then. */
+  readonly isAbandoned: () => boolean
 }
 
 /** A request as it came, before anything of it was checked. */
@@ -40,6 +42,8 @@ export interface RawRequest {
   readonly query: unknown
   readonly body: unknown
   readonly caller: Caller
+  /** Absent when the request came from another node. */
+  readonly isAbandoned?: () => boolean
 }
 
 export type Method = 'get' | 'post' | 'put' | 'patch' | 'delete'
@@ -183,6 +187,7 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
     query: read('query', (query ?? NOTHING).strict() as Q, request.query),
     body: read('body', body, request.body),
     caller: request.caller,
+    isAbandoned: request.isAbandoned ?? (() => false),
   }
   if (problems.length > 0) throw new RequestProblem(problems)
   return checked

@@ -28,6 +28,7 @@ import type { ClusterTables } from '#contract/client/cluster-table'
 import type { LogId } from '#contract/client/engine-client'
 import type { EveryNode } from '#contract/client/every-node'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
 import type { TopicDirectory } from '#contract/client/topic-directory'
 import type { ApiRoute } from '#contract/http/route'
@@ -136,9 +137,9 @@ export class Broker implements Component {
   }
 
   /** Its part of the admin API. Once. `topics`: those of stored messages. */
-  routes(nodes: EveryNode, topics: TopicDirectory): readonly ApiRoute[] {
+  routes(nodes: EveryNode, topics: TopicDirectory, searches: SearchClient): readonly ApiRoute[] {
     const security = { managed: this.#managed, file: () => this.#security, ports: this.#hashing }
-    return brokerRoutes(nodes, topics, this.#context, security, {
+    return brokerRoutes(nodes, topics, searches, this.#context, security, {
       tenant: TENANT,
       properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },
       connections: () => [...this.#connections].map(({ traced }) => traced),

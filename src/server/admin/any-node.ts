@@ -30,7 +30,11 @@ export function answerForAnyNode(routes: readonly ApiRoute[], nodes: EveryNode):
         if (given === undefined) return route.answer(request)
         const { success, data: node } = COUNT_GIVEN.safeParse(given)
         if (!success) throw new RequestProblem([{ field: 'query.node', message: 'expected a number' }])
-        const { answers, missing } = await asked.all('answer', [nameOf(route), { ...request, query }], { node, withinMs: ANSWER_MS })
+        const { params, body, caller } = request
+        const { answers, missing } = await asked.all('answer', [nameOf(route), { params, query, body, caller }], {
+          node,
+          withinMs: ANSWER_MS,
+        })
         if (missing.length > 0) throw new PlatformError(ERROR_CODES.unreachable, `node ${node} does not answer`)
         return answers[0]?.value
       },

@@ -104,7 +104,8 @@ class ApiRoutes {
   async #answer(route: ApiRoute, context: Context, caller: Caller): Promise<Response> {
     try {
       const body = route.body === undefined ? undefined : readJson(await context.req.text())
-      const reply = await route.answer({ params: context.req.param(), query: context.req.query(), body, caller })
+      const isAbandoned = (): boolean => context.req.raw.signal.aborted
+      const reply = await route.answer({ params: context.req.param(), query: context.req.query(), body, caller, isAbandoned })
       this.#note(route, context, caller, 'done')
       if (route.form === 'events') {
         const mayGoOn = (): boolean => this.#mayStillCall(route, context, caller)

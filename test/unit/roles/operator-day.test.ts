@@ -62,7 +62,9 @@ it('every route has a command, and every command a route that takes what it give
   const routes = administered.flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { parameters = [] }]) => ({
       call: `${method.toUpperCase()} ${path.replace('/api/v1', '')}`,
-      parameters: parameters.map(({ in: part, name }) => `${part}.${name}`).filter((place) => !/^query\.(limit|after)$/.test(place)),
+      parameters: parameters
+        .map(({ in: part, name }) => `${part}.${name}`)
+        .filter((place) => !/^query\.(limit|after|partial)$/.test(place)),
     })),
   )
   const calls = COMMANDS.filter(({ call }) => call !== '')

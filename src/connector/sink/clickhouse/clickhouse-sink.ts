@@ -2,10 +2,10 @@
 // Writes messages as rows into a table of ClickHouse, by its HTTP interface.
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/rfc3339'
+import { payloadOf } from '#contract/record/payload'
 import { serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { payloadOf } from '../template.ts'
 import { judgeStatus, reasonOf, type SendRequest, type WebAnswer, webSink } from '../web-sink.ts'
 
 const NAME = z.string().regex(/^\w{1,128}$/, 'expected a name of letters, digits and "_"')

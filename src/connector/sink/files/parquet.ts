@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Records as a table in a Parquet file, compressed with Snappy.
 import { loadOptional } from '#base/optional-package'
+import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
-import { payloadOf } from '../template.ts'
 
 /** A payload is in `payload` when it is text, else in `payload_bytes`. */
 export async function parquetOf(records: readonly SinkRecord[]): Promise<Buffer> {

@@ -3,11 +3,11 @@
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
 import { formatRfc3339 } from '#base/rfc3339'
+import { payloadOf } from '#contract/record/payload'
 import { recordJson } from '../record-json.ts'
 import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { payloadOf } from '../template.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['mongodb', 'mongodb+srv'], 'mongodb://user:password@host:27017/database').describe(

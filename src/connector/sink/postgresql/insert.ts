@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The statement that writes a record, and its values: one for a table that the connector makes, or any other.
+
+import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
 import { type BoundValue, boundValues } from '../statement.ts'
-import { parseTemplate, payloadOf, type Template } from '../template.ts'
+import { parseTemplate, type Template } from '../template.ts'
 
 export interface Insert {
   readonly sql: Template

@@ -2,10 +2,11 @@
 // Hands messages to Redis or Valkey: as entries of a stream, or to any command. The server notes the ids of the last ones, and runs nothing twice.
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
+import { payloadOf } from '#contract/record/payload'
 import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, payloadOf, TEMPLATE, type Template, textOf, valueAt } from '../template.ts'
+import { fillTemplate, TEMPLATE, type Template, textOf, valueAt } from '../template.ts'
 import { kindOf, SCRIPT } from './once-script.ts'
 
 const SCHEMA = z.strictObject({

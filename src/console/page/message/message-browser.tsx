@@ -21,7 +21,6 @@ const PAGE_SIZE = 50
 export function MessageBrowser({ api, topic, place: { path: here, query } }: BrowserProps) {
   const [start, form] = [query.get('from') ?? 'newest', query.get('payload') ?? 'auto']
   const isLive = start === 'newest'
-  const [chosen, setChosen] = useState<string>()
   /** Cursors behind the pages that were turned. */
   const [behind, setBehind] = useState<readonly string[]>([])
   useEffect(() => setBehind([]), [start])
@@ -43,21 +42,10 @@ export function MessageBrowser({ api, topic, place: { path: here, query } }: Bro
             </option>
           ))}
         </select>
+        <a href={linkTo(['search'], new URLSearchParams({ topic }))}>Search these messages</a>
       </div>
       <Failure of={page.failure} />
-      {messages.length > 0 && (
-        <ul class="panel messages" aria-label="Messages">
-          {messages.map((message) => (
-            <MessageRow
-              key={keyOf(message)}
-              message={message}
-              origin={originOf(message, topic)}
-              isOpen={chosen === keyOf(message)}
-              onToggle={() => setChosen(chosen === keyOf(message) ? undefined : keyOf(message))}
-            />
-          ))}
-        </ul>
-      )}
+      <MessageList messages={messages} topic={topic} />
       {page.value && messages.length === 0 && (
         <p class="empty">
           {start === 'newest'
@@ -80,6 +68,25 @@ export function MessageBrowser({ api, topic, place: { path: here, query } }: Bro
         </nav>
       )}
     </>
+  )
+}
+
+/** A row for each message, one of which may be opened. `topic`: the topic or filter that was asked for. */
+export function MessageList({ messages, topic }: { readonly messages: readonly Message[]; readonly topic: string }) {
+  const [chosen, setChosen] = useState<string>()
+  if (messages.length === 0) return null
+  return (
+    <ul class="panel messages" aria-label="Messages">
+      {messages.map((message) => (
+        <MessageRow
+          key={keyOf(message)}
+          message={message}
+          origin={originOf(message, topic)}
+          isOpen={chosen === keyOf(message)}
+          onToggle={() => setChosen(chosen === keyOf(message) ? undefined : keyOf(message))}
+        />
+      ))}
+    </ul>
   )
 }
 

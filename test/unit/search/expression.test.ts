@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { compileExpression } from '../../../../src/connector/definition/expression.ts'
-import { recordOf } from '../sink-record.ts'
+import { compileExpression } from '../../../src/search/expression.ts'
+import { recordOf } from '../connector/sink-record.ts'
 
 const RECORD = recordOf(
   'plant/7',
@@ -43,4 +43,21 @@ it('what would cost without bound is refused when it is written', async () => {
     'unknown > 1': /unknown/i,
   }
   for (const [text, reason] of Object.entries(refused)) await assert.rejects(compileExpression(text), reason, text.slice(0, 60))
+})
+
+it('a frugal expression makes no value that is many times as large as the message', async () => {
+  const refused = {
+    'payload.list.map(x, payload.list).size() > 0': /map\(\)/,
+    'payload.name.split("").join(payload.name) == ""': /join\(\)/,
+    'cel.bind(a, payload.list + payload.list, a + a).size() > 0': /bind\(\)/,
+    [`size(${Array(17).fill('payload.list').join(' + ')}) > 0`]: /more than 16/,
+    [`${'bytes('.repeat(5)}topic${').hex()'.repeat(5)} == ""`]: /more than 16/,
+  }
+  for (const [text, reason] of Object.entries(refused)) {
+    await compileExpression(text)
+    await assert.rejects(compileExpression(text, { isFrugal: true }), reason, text)
+  }
+  const many = `payload.count in [${Array.from({ length: 200 }, (_, at) => `${at}.0`)}] && payload.list.exists(x, x + payload.count > 5)`
+  await compileExpression(Array.from({ length: 25 }, (_, at) => `payload.count == ${at}`).join(' || '), { isFrugal: true })
+  assert.equal((await compileExpression(many, { isFrugal: true }))(RECORD), true)
 })

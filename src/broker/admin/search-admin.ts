@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+// The route of series, and what it has in common with the search for messages.
+import { z } from 'zod'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import { formatRfc3339 } from '#base/rfc3339'
+import { parseSpan, parseTime } from '#base/time-text'
+import { isValidFilter } from '#base/topic-filter'
+import { AGGREGATES, type Coverage, type Mistake, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
+import { type ApiRoute, FLAG_GIVEN, RequestProblem, route, TIME } from '#contract/http/route'
+
+const HOUR_MS = 3_600_000
+
+export const FILTER = z
+  .string()
+  .refine(isValidFilter, 'expected a topic filter: "+" and "#" alone in their level, "#" in the last')
+  .describe('Topic or filter.')
+
+/** An empty one counts as none: that is what a dashboard sends for a variable without a value. */
+const EXPRESSION = z
+  .string()
+  .max(4096)
+  .transform((text) => text.trim() || undefined)
+  .optional()
+
+export const WHERE = EXPRESSION.describe('Only messages for which this expression (CEL) is true: `payload.temp > 30`.')
+export const AFTER = z.string().max(16_384).optional()
+export const TIME_FORMS = 'RFC 3339, a date, seconds or milliseconds since 1970, "now" or "now-1h"'
+export const SEARCH_FAILURES = [ERROR_CODES.tooLarge, ERROR_CODES.quotaExceeded, ERROR_CODES.notReady]
+
+/** Members of `meta` in the answer to a search. */
+export const COVERAGE = z.object({
+  next: z.string().optional().describe('Give it as `after`, with the same question, to go on. Missing when all has been looked at.'),
+  partial: z.boolean().describe('The request ended early: what is not in this answer may still be there.'),
+  reason: z.string().optional().describe('Why the answer is partial.'),
+  scanned: z.number().int().describe('Messages of the topics and the time that were looked at.'),
+  skipped: z.number().int().describe('Those of them that an expression does not fit: no JSON, a missing field, another type.'),
+})
+
+export const coverageOf = ({ next, cutShort, scanned, skipped }: Coverage): z.input<typeof COVERAGE> => ({
+  ...(next !== undefined && { next }),
+  partial: cutShort !== undefined,
+  ...(cutShort !== undefined && { reason: cutShort }),
+  scanned,
+  skipped,
+})
+
+/** Throws RequestProblem for a question that was refused. */
+export function accepted<T extends Coverage>(outcome: T | Mistake): T {
+  if ('mistakeIn' in outcome) throw problemIn(outcome.mistakeIn, outcome.message)
+  return outcome
+}
+
+/** The time in a parameter of the query. Throws RequestProblem. */
+export function timeIn(parameter: 'from' | 'to', text: string, nowMs: number): number {
+  const timeMs = parseTime(text, nowMs)
+  if (timeMs === undefined) throw problemIn(parameter, `expected a time: ${TIME_FORMS}`)
+  return timeMs
+}
+
+export const problemIn = (parameter: string, message: string): RequestProblem =>
+  new RequestProblem([{ field: `query.${parameter}`, message }])
+
+const EVERY = z.string().transform((text, check) => {
+  if (text === 'auto') return undefined
+  const everyMs = /^\d{1,15}$/.test(text) ? Number(text) : parseSpan(text)
+  if (everyMs === undefined || everyMs === 0) check.addIssue('expected a duration such as 500ms, 30s, 1m or 1d')
+  return everyMs
+})
+
+const SERIES_QUERY = z.object({
+  topic: FILTER,
+  from: z.string().optional().describe(`${TIME_FORMS}. An hour before \`to\` by default.`),
+  to: z.string().default('now').describe('The first time that is left out.'),
+  every: EVERY.optional().describe('Length of the intervals: "30s", "1d", or milliseconds. By default one that gives up to about 240.'),
+  where: WHERE,
+  value: EXPRESSION.describe('An expression (CEL) that gives a number: `payload.temp`.'),
+  fn: z.enum(AGGREGATES).optional().describe('"avg" by default, and "count" without `value`.'),
+  by: z.enum(['topic']).optional().describe('A series for each topic.'),
+  partial: FLAG_GIVEN.optional().describe(
+    'A series that is too much for one request comes in parts, which the caller adds up. Else it is refused.',
+  ),
+  after: AFTER.describe('`meta.next` of the part before.'),
+})
+
+const ROW = z
+  .object({
+    time: TIME.describe('Where the interval begins.'),
+    topic: z.string().optional().describe('With `by`.'),
+    value: z.number(),
+    count: z.number().int().describe('Messages that the value is made of.'),
+  })
+  .meta({ id: 'SeriesRow' })
+
+export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
+  const meta = COVERAGE.extend({ from: TIME, to: TIME, everyMs: z.number().int(), fn: z.enum(AGGREGATES) })
+  return route(
+    {
+      method: 'get',
+      path: '/series',
+      tag: 'Messages',
+      summary: 'Count stored messages, or sum up a value of them, by interval',
+      role: 'viewer',
+      query: SERIES_QUERY,
+      reply: z.object({ data: z.array(ROW), meta }),
+      failures: SEARCH_FAILURES,
+    },
+    async ({ query: { topic, from, to, every, where, value, fn, by, partial = false, after }, isAbandoned }) => {
+      const nowMs = clock.realtime()
+      const toMs = timeIn('to', to, nowMs)
+      const fromMs = from === undefined ? Math.max(0, toMs - HOUR_MS) : timeIn('from', from, nowMs)
+      if (fromMs > toMs) throw problemIn('from', 'expected a time before `to`')
+      const aggregate = fn ?? (value === undefined ? 'count' : 'avg')
+      if (value === undefined && aggregate !== 'count') throw problemIn('fn', `${aggregate} needs a \`value\`, such as payload.temp`)
+      const question = { filter: topic, range: { fromMs, toMs, fromOffset: 0, isNewestFirst: false }, where, after, isAbandoned }
+      const takesParts = partial || after !== undefined
+      const series = accepted(
+        await searches.series({ ...question, value, aggregate, everyMs: every, isByTopic: by === 'topic', takesParts }),
+      )
+      const { points, range, everyMs } = series
+      return {
+        data: rowsOf(points),
+        meta: { from: formatRfc3339(range.fromMs), to: formatRfc3339(range.toMs), everyMs, fn: aggregate, ...coverageOf(series) },
+      }
+    },
+  )
+}
+
+function rowsOf(points: readonly SeriesPoint[]): z.input<typeof ROW>[] {
+  let time = ''
+  return points.map(({ timeMs, topic, value, count }, at) => {
+    if (timeMs !== points[at - 1]?.timeMs) time = formatRfc3339(timeMs)
+    return { time, topic, value, count }
+  })
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Answers to a search, which a node gives request by request: as long as they are partial, the next one is asked for.
+import { useEffect, useState } from 'preact/hooks'
+import { type AdminApi, queryOf } from './admin-api.ts'
+import type { Message } from './answers.ts'
+
+interface Coverage {
+  readonly next?: string
+  readonly partial: boolean
+  readonly scanned: number
+  readonly skipped: number
+}
+
+export interface FoundPage {
+  readonly data: readonly Message[]
+  readonly meta: Coverage
+}
+
+export interface SeriesRow {
+  readonly time: string
+  readonly topic?: string
+  readonly value: number
+  readonly count: number
+}
+
+export interface SeriesPart {
+  readonly data: readonly SeriesRow[]
+  readonly meta: Coverage & { readonly from: string; readonly to: string; readonly everyMs: number; readonly fn: string }
+}
+
+export interface Searched<T> {
+  readonly answers: readonly T[]
+  readonly scanned: number
+  readonly skipped: number
+  readonly isBusy: boolean
+  /** Something has not been looked at yet. */
+  readonly hasMore: boolean
+  readonly failure: Error | undefined
+  readonly goOn: () => void
+  readonly stop: () => void
+}
+
+/** For one question: a component that asks another one has another key. */
+export function useSearched<T extends { readonly data: readonly unknown[]; readonly meta: Coverage }>(
+  api: AdminApi,
+  path: string,
+  query: Readonly<Record<string, string | number | boolean | undefined>>,
+  /** Asking pauses when so many entries have come. */
+  entriesAtOnce = Number.POSITIVE_INFINITY,
+): Searched<T> {
+  const [answers, setAnswers] = useState<readonly T[]>([])
+  const [isBusy, setBusy] = useState(true)
+  const [failure, setFailure] = useState<Error>()
+
+  useEffect(() => {
+    if (!isBusy) return
+    const leaving = new AbortController()
+    const ask = async (): Promise<void> => {
+      let after = answers.at(-1)?.meta.next
+      for (let entries = 0; ; ) {
+        const answer = await api.get<T>(path + queryOf({ ...query, after }), leaving.signal)
+        if (leaving.signal.aborted) return
+        setAnswers((before) => [...before, answer])
+        after = answer.meta.next
+        entries += answer.data.length
+        if (!answer.meta.partial || entries >= entriesAtOnce) return
+      }
+    }
+    const end = (reason?: Error): void => {
+      if (leaving.signal.aborted) return
+      setFailure(reason)
+      setBusy(false)
+    }
+    setFailure(undefined)
+    ask().then(() => end(), end)
+    return () => leaving.abort()
+  }, [isBusy])
+
+  return {
+    answers,
+    scanned: answers.reduce((sum, { meta }) => sum + meta.scanned, 0),
+    skipped: answers.reduce((sum, { meta }) => sum + meta.skipped, 0),
+    isBusy,
+    hasMore: answers.length === 0 || answers.at(-1)?.meta.next !== undefined,
+    failure,
+    goOn: () => setBusy(true),
+    stop: () => setBusy(false),
+  }
+}
+
+/** The rows of all parts by topic, each in the order of time. Parts cover different messages, but may share intervals. */
+export function linesOf(parts: readonly SeriesPart[]): ReadonlyMap<string, readonly SeriesRow[]> {
+  const lines = new Map<string, Map<string, SeriesRow>>()
+  for (const { data, meta } of parts) {
+    for (const row of data) {
+      const line = lines.get(row.topic ?? '') ?? new Map<string, SeriesRow>()
+      const known = line.get(row.time)
+      lines.set(row.topic ?? '', line.set(row.time, known === undefined ? row : joined(known, row, meta.fn)))
+    }
+  }
+  const topics = [...lines.keys()].sort()
+  return new Map(topics.map((topic) => [topic, [...(lines.get(topic)?.values() ?? [])].sort((a, b) => (a.time < b.time ? -1 : 1))]))
+}
+
+function joined(a: SeriesRow, b: SeriesRow, fn: string): SeriesRow {
+  const count = a.count + b.count
+  if (fn === 'min' || fn === 'max') return { ...a, count, value: Math[fn](a.value, b.value) }
+  return { ...a, count, value: fn === 'avg' ? (a.value * a.count + b.value * b.count) / count : a.value + b.value }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// A series as lines over its range of time. Whoever points at an interval reads its values.
+import type { TargetedPointerEvent } from 'preact'
+import { useState } from 'preact/hooks'
+import type { SeriesPart, SeriesRow } from '../../api/searched.ts'
+import { formatTime } from '../../part/format.ts'
+
+interface SeriesChartProps {
+  /** By name. */
+  readonly lines: readonly (readonly [name: string, rows: readonly SeriesRow[]])[]
+  readonly meta: SeriesPart['meta']
+}
+
+/** As many as there are colours. */
+export const LINES_MAX = 8
+const WIDTH = 600
+const HEIGHT = 120
+
+const formatValue = (value: number): string => value.toLocaleString('en', { maximumSignificantDigits: 8 })
+const formatScale = (value: number): string => value.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 4 })
+
+export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesChartProps) {
+  /** Where the interval begins. */
+  const [pointedMs, setPointedMs] = useState<number>()
+  const firstMs = Math.floor(Date.parse(from) / everyMs) * everyMs
+  const steps = Math.max(1, Math.ceil((Date.parse(to) - firstMs) / everyMs) - 1)
+  const values = lines.flatMap(([, rows]) => rows.map(({ value }) => value))
+  const [bottom, top] = scaleOf(fn === 'count' || fn === 'sum' ? [0, ...values] : values)
+  const xOf = (timeMs: number): number => ((timeMs - firstMs) / everyMs / steps) * WIDTH
+  const placeOf = ({ time, value }: SeriesRow): string =>
+    `${xOf(Date.parse(time)).toFixed(1)},${(((top - value) / (top - bottom)) * HEIGHT).toFixed(1)}`
+  const point = (event: TargetedPointerEvent<SVGSVGElement>): void => {
+    const { left, width } = event.currentTarget.getBoundingClientRect()
+    setPointedMs(firstMs + everyMs * Math.max(0, Math.min(steps, Math.round(((event.clientX - left) / width) * steps))))
+  }
+  const pointed = pointedMs === undefined ? undefined : new Date(pointedMs).toISOString()
+  const shownOf = (rows: readonly SeriesRow[]): string => {
+    const row = pointed === undefined ? rows.at(-1) : rows.find(({ time }) => time === pointed)
+    return row === undefined ? '–' : formatValue(row.value)
+  }
+  return (
+    <figure class="chart series">
+      <div class="plot">
+        <svg
+          viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
+          preserveAspectRatio="none"
+          role="img"
+          aria-label={`Values from ${formatValue(Math.min(...values))} to ${formatValue(Math.max(...values))}`}
+          onPointerMove={point}
+          onPointerLeave={() => setPointedMs(undefined)}
+        >
+          {[0, HEIGHT / 2, HEIGHT].map((y) => (
+            <line key={y} class="grid" x1="0" x2={WIDTH} y1={y} y2={y} />
+          ))}
+          {lines.map(([name, rows], at) => (
+            <g key={name} class={`colour-${at}`}>
+              <polyline points={rows.map(placeOf).join(' ')} />
+              {/* A line joins intervals without a value too: dots tell where the values are. */}
+              {fn !== 'count' && <path d={rows.map((row) => `M${placeOf(row)}h0`).join('')} />}
+            </g>
+          ))}
+          {pointedMs !== undefined && <line class="pointed" x1={xOf(pointedMs)} x2={xOf(pointedMs)} y1="0" y2={HEIGHT} />}
+        </svg>
+        <span class="top">{formatScale(top)}</span>
+        <span class="half">{formatScale((top + bottom) / 2)}</span>
+        <span class="bottom">{formatScale(bottom)}</span>
+      </div>
+      <figcaption>
+        <span>{formatTime(from)}</span>
+        {pointed !== undefined && <b>{formatTime(pointed)}</b>}
+        <span>{formatTime(to)}</span>
+      </figcaption>
+      <p class="legend">
+        {lines.map(([name, rows], at) => (
+          <span key={name} class={`colour-${at}`}>
+            {name} <b>{shownOf(rows)}</b>
+          </span>
+        ))}
+      </p>
+    </figure>
+  )
+}
+
+/** Round ends around the values, with a round middle. */
+function scaleOf(values: readonly number[]): readonly [bottom: number, top: number] {
+  const [least, most] = [Math.min(...values), Math.max(...values)]
+  const step = 10 ** Math.floor(Math.log10((most - least || Math.abs(most) || 2) / 2))
+  const bottom = Math.floor(least / step)
+  return [bottom * step, (bottom + 2 * Math.max(1, Math.ceil((most / step - bottom) / 2))) * step]
+}

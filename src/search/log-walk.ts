@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// Goes through the part of one log that a question is about, slice by slice, forwards or backwards.
+import type { EngineClient, LogDescription, Position } from '#contract/client/engine-client'
+import type { SearchRange } from '#contract/client/search-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+
+export type LogSource = Pick<EngineClient, 'read' | 'positionAt' | 'extent'>
+
+/** The records of the topics that lie between the place of a walk and `place`. */
+export interface Slice {
+  /** In the order of the log, whichever way the walk goes. */
+  readonly batches: readonly RecordBatch[]
+  /** Records from this position on are not part of the slice. */
+  readonly end: Position
+  /** Where the walk stands once the slice has been looked at. */
+  readonly place: Position
+}
+
+/** Reading and copying so much holds the event loop for a few milliseconds. */
+const SLICE_BYTES = 128 * 1024
+/** `positionAt` and the times of stored records are each up to a tenth of a second early. The end is looked for so much later, and the sieve is exact. */
+const END_MARGIN_MS = 1000
+/** Positions of the first slice of a backward walk. */
+const SPAN_FIRST = 256
+/** Reads that a backward slice may take. */
+const READS_MAX = 8
+
+export class LogWalk {
+  readonly log: LogDescription
+  /** Forwards the first position that was not looked at, backwards the last one that was. Undefined until the walk has begun. */
+  place: Position | undefined
+  readonly #source: LogSource
+  readonly #filter: string
+  readonly #range: SearchRange
+  /** The place at which the walk is done. Undefined until it has been looked up. */
+  #goal: Position | undefined
+  #span = SPAN_FIRST
+
+  constructor(source: LogSource, log: LogDescription, filter: string, range: SearchRange, place: Position | undefined) {
+    this.#source = source
+    this.log = log
+    this.#filter = filter
+    this.#range = range
+    this.place = place
+  }
+
+  get isDone(): boolean {
+    if (this.place === undefined || this.#goal === undefined) return false
+    return this.#range.isNewestFirst ? this.place <= this.#goal : this.place >= this.#goal
+  }
+
+  /** The next slice, which may be empty. The caller moves `place`, so a read that it has given up on passes nothing over. */
+  async peek(): Promise<Slice> {
+    const { isNewestFirst } = this.#range
+    this.place ??= await (isNewestFirst ? this.#end() : this.#start())
+    this.#goal ??= await (isNewestFirst ? this.#start() : this.#end())
+    if (this.isDone) return { batches: [], end: this.place, place: this.place }
+    return await (isNewestFirst ? this.#before(this.place, this.#goal) : this.#from(this.place, this.#goal))
+  }
+
+  async #start(): Promise<Position> {
+    const { fromMs, fromOffset } = this.#range
+    const { id } = this.log
+    return Math.max(fromOffset, this.#source.extent(id).first, fromMs === 0 ? 0 : await this.#source.positionAt(id, fromMs))
+  }
+
+  async #end(): Promise<Position> {
+    const { toMs } = this.#range
+    return Number.isFinite(toMs) ? await this.#source.positionAt(this.log.id, toMs + END_MARGIN_MS) : this.#source.extent(this.log.id).end
+  }
+
+  async #from(from: Position, end: Position): Promise<Slice> {
+    const request = { log: this.log.id, from, filters: [this.#filter], bytesMax: SLICE_BYTES, recordsMax: end - from }
+    const { batches, next, atEnd } = await this.#source.read(request)
+    return { batches: batches.filter(({ basePosition }) => basePosition < end), end, place: atEnd ? end : Math.min(next, end) }
+  }
+
+  /**
+   * Logs are read forwards only, so a backward slice is a span of positions that is read whole. The span grows while slices are small. One that holds
+   * too much is given up for a shorter one; a span of one position always fits.
+   */
+  async #before(end: Position, first: Position): Promise<Slice> {
+    const start = Math.max(first, end - this.#span)
+    const batches: RecordBatch[] = []
+    let at = start
+    for (let reads = 0; at < end; reads++) {
+      if (reads === READS_MAX || bytesOf(batches) >= SLICE_BYTES) {
+        this.#span = Math.max(1, Math.min(at - start, Math.floor((end - start) / 2)))
+        return { batches: [], end, place: end }
+      }
+      const part = await this.#from(at, end)
+      batches.push(...part.batches)
+      at = part.place
+    }
+    if (2 * bytesOf(batches) < SLICE_BYTES) this.#span *= batches.length === 0 ? 8 : 2
+    return { batches, end, place: start }
+  }
+}
+
+export const bytesOf = (batches: readonly RecordBatch[]): number => batches.reduce((sum, { bytes }) => sum + bytes.length, 0)

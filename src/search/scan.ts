@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+// One request of a question: its walks through the logs, its budget, and its jobs for the thread.
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import { matches } from '#base/topic-filter'
+import type { EngineClient } from '#contract/client/engine-client'
+import type { Mistake, Question, SearchRange } from '#contract/client/search-client'
+import { within } from './deadline.ts'
+import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
+import { type Bookmark, writeToken } from './search-token.ts'
+import type { Criteria, Grouping, JobRecords, Matches, SieveJob, SieveResults, Sums } from './sieve-job.ts'
+import type { SieveThread } from './sieve-thread.ts'
+
+export interface ScanGround {
+  readonly clock: Clock
+  readonly store: LogSource & Pick<EngineClient, 'logs'>
+  readonly thread: Pick<SieveThread, 'run'>
+}
+
+/** A request ends with the slice that uses up either. */
+export interface Budget {
+  readonly timeMs: number
+  readonly bytes: number
+  /** The caller takes a part of the answer, so what was found before a read failed is worth giving. */
+  readonly isOfPart: boolean
+}
+
+/** How long a read is waited for after the time of the budget is over. */
+export const READ_GRACE_MS = 8000
+/** Reads from memory do not give way to other work by themselves. */
+const TURN_MS_MAX = 2
+
+export class Scan {
+  readonly range: SearchRange
+  readonly walks: readonly LogWalk[]
+  /** Why the request has to end although walks are not done. */
+  cutShort: string | undefined
+  readonly #ground: ScanGround
+  readonly #question: Question
+  readonly #criteria: Criteria
+  readonly #budget: Budget
+  /** The time of the budget runs from the first read: starting the thread is no part of it. */
+  #endsMs: number | undefined
+  #turnEndsMs = 0
+  #bytes = 0
+  /** A request that has not got anywhere is never cut short: its caller would ask the same for ever. */
+  #hasAdvanced = false
+
+  constructor(
+    ground: ScanGround,
+    question: Question & { readonly value?: string | undefined },
+    from: Bookmark | undefined,
+    budget: Budget,
+  ) {
+    const { filter, where, value } = question
+    const range = from?.range ?? question.range
+    this.range = range
+    this.walks = ground.store
+      .logs()
+      .filter(({ id, topic }) => (topic === undefined || matches(filter, topic)) && (from === undefined || from.places.has(id)))
+      .map((log) => new LogWalk(ground.store, log, filter, range, from?.places.get(log.id)))
+    this.#ground = ground
+    this.#question = question
+    this.#criteria = { where, value, fromMs: range.fromMs, toMs: range.toMs }
+    this.#budget = budget
+  }
+
+  /** Undefined when all walks are done. */
+  get next(): string | undefined {
+    const open = this.walks.filter(({ isDone }) => !isDone)
+    return open.length === 0 ? undefined : writeToken({ range: this.range, places: new Map(open.map(({ log, place }) => [log.id, place])) })
+  }
+
+  async check(): Promise<Mistake | undefined> {
+    const criteria = this.#criteria
+    if (criteria.where === undefined && criteria.value === undefined) return undefined
+    return await this.#run({ kind: 'check', criteria })
+  }
+
+  /** The next slice of a walk, which moves on behind it. Undefined when the request is cut short. Rejects with notReady when not even the first can be read. */
+  async read(walk: LogWalk): Promise<Slice | undefined> {
+    const { clock } = this.#ground
+    if (clock.monotonic() >= this.#turnEndsMs) {
+      await new Promise<void>((resolve) => clock.after(0, resolve))
+      this.#turnEndsMs = clock.monotonic() + TURN_MS_MAX
+    }
+    this.#requireCaller()
+    this.#endsMs ??= clock.monotonic() + this.#budget.timeMs
+    const leftMs = this.#endsMs - clock.monotonic()
+    if (this.#hasAdvanced && (leftMs <= 0 || this.#bytes >= this.#budget.bytes)) {
+      const { timeMs, bytes } = this.#budget
+      this.cutShort = leftMs <= 0 ? `a request reads for at most ${timeMs / 1000} s` : `a request reads at most ${bytes / 2 ** 20} MiB`
+      return undefined
+    }
+    try {
+      if (leftMs + READ_GRACE_MS <= 0) throw slowRead()
+      const slice = await within(clock, leftMs + READ_GRACE_MS, walk.peek(), slowRead)
+      this.#hasAdvanced ||= slice.place !== walk.place || walk.isDone
+      this.#bytes += bytesOf(slice.batches)
+      walk.place = slice.place
+      return slice
+    } catch (error) {
+      if (!isPlatformError(error) || error.code.retry === 'never') throw error
+      const failure = new PlatformError(ERROR_CODES.notReady, `some messages can't be read now, try again later: ${error.message}`, {
+        cause: error,
+      })
+      if (!this.#hasAdvanced || !this.#budget.isOfPart) throw failure
+      this.cutShort = failure.message
+      return undefined
+    }
+  }
+
+  match(walk: LogWalk, slice: Slice): Promise<Matches> {
+    return this.#run({ kind: 'match', criteria: this.#criteria, records: recordsOf(walk, slice) })
+  }
+
+  sum(walk: LogWalk, slice: Slice, grouping: Grouping): Promise<Sums> {
+    return this.#run({ kind: 'sum', criteria: this.#criteria, records: recordsOf(walk, slice), grouping })
+  }
+
+  async #run<J extends SieveJob>(job: J): Promise<SieveResults[J['kind']]> {
+    const result = await this.#ground.thread.run(job, () => this.#requireCaller())
+    // Other work has had its turn meanwhile.
+    this.#turnEndsMs = this.#ground.clock.monotonic() + TURN_MS_MAX
+    return result
+  }
+
+  #requireCaller(): void {
+    if (this.#question.isAbandoned()) throw new PlatformError(ERROR_CODES.stopping, 'the search was given up')
+  }
+}
+
+const slowRead = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'a read of a log or of its archive takes too long')
+
+/** A copy in memory of its own, which can be handed to the thread. */
+function recordsOf({ log }: LogWalk, { batches, end }: Slice): JobRecords {
+  const copy = Buffer.allocUnsafeSlow(bytesOf(batches))
+  let at = 0
+  for (const { bytes } of batches) at += bytes.copy(copy, at)
+  return { log: log.id, batches: copy, end }
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the event loop gives to the thread of searches, and what it gets back. A job holds all that is needed, so the thread keeps nothing of a question.
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { Mistake } from '#contract/client/search-client'
+
+/** The same for all jobs of a request. */
+export interface Criteria {
+  readonly where: string | undefined
+  readonly value: string | undefined
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+/** Records of one log. */
+export interface JobRecords {
+  readonly log: LogId
+  /** Whole batches, one after the other. */
+  readonly batches: Uint8Array
+  /** Records from this position on are left out. */
+  readonly end: Position
+}
+
+export interface Grouping {
+  readonly everyMs: number
+  readonly isByTopic: boolean
+}
+
+export type SieveJob =
+  | { readonly kind: 'check'; readonly criteria: Criteria }
+  | { readonly kind: 'match'; readonly criteria: Criteria; readonly records: JobRecords }
+  | { readonly kind: 'sum'; readonly criteria: Criteria; readonly records: JobRecords; readonly grouping: Grouping }
+
+export interface Tally {
+  scanned: number
+  skipped: number
+}
+
+/** Lists of numbers, which cross between threads much faster than objects. */
+export interface Matches extends Tally {
+  /** Ascending. */
+  readonly positions: number[]
+  /** For each match, the records of the job that were scanned before it, and those that were skipped. */
+  readonly scannedBefore: number[]
+  readonly skippedBefore: number[]
+}
+
+/** The values of one topic, or of all, in one interval. */
+export interface Cell {
+  readonly timeMs: number
+  /** '' for all topics. */
+  readonly topic: string
+  count: number
+  sum: number
+  min: number
+  max: number
+}
+
+export interface Sums extends Tally {
+  readonly cells: Cell[]
+}
+
+export interface SieveResults {
+  readonly check: Mistake | undefined
+  readonly match: Matches
+  readonly sum: Sums
+}

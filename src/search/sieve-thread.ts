@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+// The one thread that all searches of a node share. It has one job at a time, so when it dies or overruns, only the request of that job fails (D-941).
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock, Timer } from '#base/port/clock'
+import type { Thread, Threads } from '#base/port/threads'
+import { within } from './deadline.ts'
+import type { SieveJob, SieveResults } from './sieve-job.ts'
+
+const MODULE = 'dist/roles/search-thread.js'
+const HEAP_BYTES_MAX = 512 * 1024 * 1024
+/** A job takes milliseconds. */
+export const JOB_MS_MAX = 10_000
+/** A check loads the modules that its expressions need, which takes long on a busy machine. */
+const CHECK_MS_MAX = 60_000
+export const IDLE_MS = 60_000
+
+export class SieveThread {
+  readonly #clock: Clock
+  readonly #threads: Threads | undefined
+  #thread: Thread | undefined
+  #idle: Timer | undefined
+  /** Settles when all jobs that were given so far are over. A request gives one job at a time, so requests take turns. */
+  #queue: Promise<unknown> = Promise.resolve()
+  #isStopped = false
+
+  constructor(clock: Clock, threads: Threads | undefined) {
+    this.#clock = clock
+    this.#threads = threads
+  }
+
+  /** `requireWanted` is called when the turn of the job has come, and throws if it is not to be done any more. */
+  run<J extends SieveJob>(job: J, requireWanted: () => void): Promise<SieveResults[J['kind']]> {
+    const result = this.#queue.then(() => {
+      requireWanted()
+      return this.#ask(job)
+    })
+    this.#queue = result.catch(() => {})
+    return result as Promise<SieveResults[J['kind']]>
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    await this.#end()
+  }
+
+  async #ask(job: SieveJob): Promise<unknown> {
+    if (this.#threads === undefined) throw new PlatformError(ERROR_CODES.platformUnsupported, 'searches need threads')
+    this.#requireRunning()
+    this.#idle?.cancel()
+    this.#thread ??= this.#threads.start(MODULE, HEAP_BYTES_MAX)
+    try {
+      const asked = this.#thread.ask(job, job.kind === 'check' ? [] : [job.records.batches.buffer as ArrayBuffer])
+      const result = await within(this.#clock, job.kind === 'check' ? CHECK_MS_MAX : JOB_MS_MAX, asked, overrun)
+      this.#requireRunning()
+      this.#idle = this.#clock.after(IDLE_MS, () => void this.#end())
+      return result
+    } catch (error) {
+      await this.#end()
+      this.#requireRunning()
+      throw error
+    }
+  }
+
+  #requireRunning(): void {
+    if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
+  }
+
+  async #end(): Promise<void> {
+    const thread = this.#thread
+    this.#thread = undefined
+    this.#idle?.cancel()
+    await thread?.end()
+  }
+}
+
+const overrun = (): PlatformError =>
+  new PlatformError(ERROR_CODES.tooLarge, 'the expressions take too long for a few messages: make them simpler')

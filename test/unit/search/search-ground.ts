@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// Logs in memory that are read as those of the engine are, and threads that run in this one.
+import type { Threads } from '#base/port/threads'
+import { matches } from '#base/topic-filter'
+import type { LogDescription, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import { type RecordBatch, RecordBatchBuilder } from '#contract/record/record-batch'
+import { Sieve, type SieveJob } from '#search'
+
+export interface Stored {
+  readonly log: number
+  readonly offset: number
+  readonly topic: string
+  readonly timeMs: number
+  readonly payload: string
+}
+
+/** Records that one read looks at. */
+const LOOKED_MAX = 300
+
+export class MemoryLogs {
+  readonly records: Stored[][] = []
+  reads = 0
+  /** Awaited by each read. */
+  beforeRead: (request: ReadRequest) => Promise<void> | void = () => {}
+
+  add(log: number, topic: string, timeMs: number, payload: string): void {
+    while (this.records.length <= log) this.records.push([])
+    this.records[log]?.push({ log, offset: this.extent(log).end, topic, timeMs, payload })
+  }
+
+  logs(): readonly LogDescription[] {
+    return this.records.map((_, id) => ({ id, storage: 'rocksdb', model: 'shared' }))
+  }
+
+  extent(log: number): { readonly first: number; readonly end: number } {
+    return { first: 0, end: this.records[log]?.length ?? 0 }
+  }
+
+  /** As early as the contract allows. */
+  async positionAt(log: number, timeMs: number): Promise<number> {
+    return this.records[log]?.find((record) => record.timeMs >= timeMs - 100)?.offset ?? this.extent(log).end
+  }
+
+  async read(request: ReadRequest): Promise<ReadResult> {
+    this.reads++
+    await this.beforeRead(request)
+    const { log, from, filters, bytesMax } = request
+    const batches: RecordBatch[] = []
+    const builder = new RecordBatchBuilder()
+    let [next, bytes] = [from, 0]
+    for (const { topic, offset, timeMs, payload } of this.records[log]?.slice(from, from + LOOKED_MAX) ?? []) {
+      if (bytes >= bytesMax) break
+      next++
+      if (!filters.some((filter) => matches(filter, topic))) continue
+      const source = Buffer.from(payload)
+      builder.append(builder.topic(topic), 1, 0, 0, -1, Buffer.alloc(0), source, 0, source.length)
+      const batch = builder.build()
+      batch.stamp(offset, timeMs, 1)
+      batches.push(batch)
+      bytes += batch.bytes.length
+    }
+    return { batches, next, from, atEnd: next >= this.extent(log).end }
+  }
+}
+
+export class LocalThreads implements Threads {
+  started = 0
+  ended = 0
+  /** Awaited before each job. */
+  beforeJob: (job: SieveJob) => Promise<void> | void = () => {}
+
+  start(): ReturnType<Threads['start']> {
+    const sieve = new Sieve(async () => () => ({}))
+    this.started++
+    return {
+      ask: async (job) => {
+        await this.beforeJob(job as SieveJob)
+        return await sieve.run(job as SieveJob)
+      },
+      end: async () => void this.ended++,
+    }
+  }
+}
