@@ -77,12 +77,11 @@ export class OpenPack {
     return bands
   }
 
-  /** Fetches the first window of the area. False when there is no room for it. */
+  /** Fetches the first window of the area. False when there is no room for it now, or more urgent work. */
   async fetchAhead(area: Area): Promise<boolean> {
-    const missing = this.#missingOf(this.beginningOf(area, WINDOW_BYTES))
-    if (bytesOf(missing) > this.#extents.roomAhead(EXPECTED_PART)) return false
-    await this.#extents.request(this.source, this.directory, missing)
-    return true
+    const window = this.beginningOf(area, WINDOW_BYTES)
+    if (window.bytes > this.#extents.roomAhead(EXPECTED_PART)) return false
+    return await this.source.lane.guess(window.bytes, () => this.#extents.request(this.source, this.directory, this.#missingOf(window)))
   }
 
   async marks(index: number): Promise<Marks> {

@@ -46,6 +46,8 @@ const PACKS_MAX = 32_768
 const PACK_KEYS = 2 ** 24
 /** The same announcement is ignored for so long: readers repeat it with every page. */
 const EXPECTED_MS = 10_000
+/** And for so long after it could not be followed. */
+const POSTPONED_MS = 100
 const EXPECTED_MAX = 8192
 /** Memory is given back when nothing has been read for at least so long. */
 const IDLE_MS = 60_000
@@ -128,7 +130,7 @@ export class PackReader implements PackReads {
     const fetch = async (): Promise<void> => {
       const pack = await this.#open(placed)
       const columns = await runSteps(this.#share, chooseColumns(pack.directory, filters))
-      if (lane.isBusy || !(await pack.fetchAhead(pack.areaOf(columns, placed.pack)))) this.#expected.delete(key)
+      if (!(await pack.fetchAhead(pack.areaOf(columns, placed.pack)))) this.#expected.set(key, this.#clock.monotonic() + POSTPONED_MS)
     }
     lane.admitExpected(fetch).catch(ignoreFailure)
   }

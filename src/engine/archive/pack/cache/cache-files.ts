@@ -30,6 +30,11 @@ interface CacheFile {
   weightBytes: number
 }
 
+interface Write {
+  readonly bytes: Buffer
+  readonly tenant: Tenant
+}
+
 const DIRECTORY = 'archive-cache'
 const FILE_COUNT = 32
 /** Less counts as so much: the limit on bytes then also bounds the tables in memory. */
@@ -50,6 +55,8 @@ export class CacheFiles {
   readonly #files = new Set<CacheFile>()
   readonly #changes = new Exclusive()
   readonly #reads = new Gate({ countMax: READS_MAX })
+  /** In the order of their arrival. */
+  readonly #waiting: Write[] = []
   #filling: CacheFile | undefined
   #nextNumber = 0
   #backlogBytes = 0
@@ -95,7 +102,8 @@ export class CacheFiles {
   async write(bytes: Buffer, tenant: Tenant): Promise<void> {
     if (this.#backlogBytes > BACKLOG_BYTES_MAX) return
     this.#backlogBytes += bytes.length
-    await this.#changes.run(() => this.#write(bytes, tenant).catch((error: unknown) => this.#failed(error)))
+    this.#waiting.push({ bytes, tenant })
+    await this.#changes.run(() => this.#writeWaiting().catch((error: unknown) => this.#failed(error)))
     this.#backlogBytes -= bytes.length
   }
 
@@ -114,22 +122,33 @@ export class CacheFiles {
     if (this.#files.delete(file)) this.#files.add(file)
   }
 
-  async #write(bytes: Buffer, tenant: Tenant): Promise<void> {
+  /** Writes the first that waits, and those after it that fit into a file: on a busy loop each write takes a whole turn. */
+  async #writeWaiting(): Promise<void> {
     const capacity = this.capacityBytes
-    const weight = Math.max(TENANT_BYTES_MIN, bytes.length)
+    let [count, weight] = [0, 0]
+    for (const { bytes } of this.#waiting) {
+      const more = Math.max(TENANT_BYTES_MIN, bytes.length)
+      if (count > 0 && weight + more > capacity / FILE_COUNT) break
+      count++
+      weight += more
+    }
+    if (count === 0) return
+    const writes = this.#waiting.splice(0, count)
     const isWanted = weight <= capacity / 2
     // Also for bytes that are not wanted: the limit may have been lowered.
     if (!(await this.#shrinkTo(isWanted ? capacity - weight : capacity)) || !isWanted) return
     if (this.#filling === undefined || this.#filling.weightBytes >= capacity / FILE_COUNT) this.#filling = await this.#create()
     const file = this.#filling
-    const offset = file.bytes
-    file.bytes += bytes.length
     file.weightBytes += weight
-    file.tenants.push(tenant)
     this.touch(file)
-    await file.handle.write(offset, [bytes])
+    const buffers = writes.map(({ bytes }) => bytes)
+    await file.handle.write(file.bytes, buffers)
     this.#hasWarned = false
-    tenant.moved({ file, offset })
+    for (const { bytes, tenant } of writes) {
+      file.tenants.push(tenant)
+      tenant.moved({ file, offset: file.bytes })
+      file.bytes += bytes.length
+    }
   }
 
   /** False when too much is pinned. */

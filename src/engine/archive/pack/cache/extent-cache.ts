@@ -83,8 +83,8 @@ export class ExtentCache {
       if (extent.pinnedUntilMs > this.#clock.monotonic()) break
       this.#setUnread(extent, 0)
     }
-    if (this.#files?.isBehind) return 0
-    return Math.max(0, part * AHEAD_PART * Math.max(MEMORY_BYTES, this.#files?.capacityBytes ?? 0) - this.#unreadBytes)
+    const diskBytes = this.#files === undefined || this.#files.isBehind ? 0 : this.#files.capacityBytes
+    return Math.max(0, part * AHEAD_PART * Math.max(MEMORY_BYTES, diskBytes) - this.#unreadBytes)
   }
 
   has(source: PackSource, index: number): boolean {

@@ -10,6 +10,9 @@ const MIB = 1024 * 1024
 /** Each session waits with one read at most. */
 const READS_WAITING_MAX = 100_000
 const EXPECTED_WAITING_MAX = 1024
+/** Large windows that are fetched on a guess at a time. Requests that a reader waits for queue behind them, and a reader may want no more than its first page. */
+const LARGE_GUESSES_MAX = 2
+const LARGE_BYTES = 2 * MIB
 
 export class StoreLane {
   readonly #store: PackStore
@@ -21,6 +24,7 @@ export class StoreLane {
   readonly #reads = new Gate({ countMax: 64, bytesMax: 32 * MIB })
   /** Packs that are fetched before a reader comes to them. */
   readonly #expected = new Gate({ countMax: 16 })
+  #largeGuessCount = 0
   #closedBy: Error | undefined
 
   constructor(store: PackStore, metrics: PackMetrics) {
@@ -49,6 +53,17 @@ export class StoreLane {
 
   admitExpected(fetch: () => Promise<void>): Promise<void> {
     return this.#expected.run(0, fetch)
+  }
+
+  /** Fetches so many bytes on a guess. False, without fetching, when there is more urgent work. */
+  async guess(bytes: number, fetch: () => Promise<void>): Promise<boolean> {
+    const large = bytes >= LARGE_BYTES ? 1 : 0
+    if (this.isBusy || this.#largeGuessCount + large > LARGE_GUESSES_MAX) return false
+    this.#largeGuessCount += large
+    await fetch().finally(() => {
+      this.#largeGuessCount -= large
+    })
+    return true
   }
 
   /** What waits, and every later request, rejects with the error. */

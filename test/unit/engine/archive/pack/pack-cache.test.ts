@@ -168,6 +168,33 @@ test('no more is fetched ahead than the cache can keep', async () => {
   assert.ok(store.bytesRead > 8 * MIB && store.bytesRead < 20 * MIB, `${store.bytesRead} bytes`)
 })
 
+test('a reader of everything that stops after one page has caused two packs to be fetched ahead, and one that goes on more', async () => {
+  const { reader, store, pass } = await setUp()
+  const first = await putPack(store, sensorBatches({ topics: 10, records: 3000, payloadBytes: 1000 }))
+  const packs = Array.from({ length: 8 }, () => copyPack(store, first))
+  store.delay = settled
+  for (const expectedCount of [2, 4]) {
+    for (const pack of packs) reader.expect(pack, new FilterSet(['#']))
+    do await settled()
+    while (store.underWay > 0)
+    assert.equal(Math.round(store.bytesRead / first.pack.bytes), expectedCount)
+    await pass(100)
+  }
+})
+
+test('what arrives while the disk is busy goes into it with one write', async () => {
+  let writeCount = 0
+  const disk = new SimDisk({ delay: (operation) => (operation === 'write' && ++writeCount === 1 ? settled() : undefined) })
+  const { reader, store, newPack, emptyMemory } = await setUp({ disk })
+  const packs = Array.from({ length: 10 }, () => newPack())
+  const readTopic = () => Promise.all(packs.map((pack) => readAll(reader, pack, [sensorTopic(7)])))
+  const found = (await readTopic()).map(recordsOf)
+  await settled()
+  await emptyMemory()
+  assert.deepEqual((await readTopic()).map(recordsOf), found)
+  assert.deepEqual([writeCount, store.reads.length], [2, 20])
+})
+
 test('a thousand readers of a store that hangs hold up neither another store nor a confirmation', async () => {
   const { reader, store, newPack } = await setUp({ cacheBytes: 0 })
   const release = store.hang()

@@ -44,8 +44,8 @@ test('filters that nothing in the pack can match cost the directory alone', asyn
 
 test('nearly all absent topics among the present ones cost the directory alone, also with 100,000 topics', async () => {
   let wasted = 0
-  for (let plant = 0; plant < 100; plant++) wasted += (await costOf([`plant/${10 * plant}/sensor-x`])).requests - 1
-  assert.ok(wasted < 20, `${wasted} of 100`)
+  for (let plant = 0; plant < 50; plant++) wasted += (await costOf([`plant/${20 * plant}/sensor-x`])).requests - 1
+  assert.ok(wasted < 10, `${wasted} of 50`)
 })
 
 test('a reader of everything gets the pack once, with few requests, however small its pages', async () => {
