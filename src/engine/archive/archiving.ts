@@ -130,7 +130,7 @@ export class Archiving {
 
   /** Whether reads of a log go through `reads`: it has packs, or may get its first while it is read. */
   concerns({ archive, stored }: StripeMachine): boolean {
-    return stored !== undefined && (archive.series.length > 0 || archive.wanted.length > 0)
+    return stored !== undefined && (archive.series.length > 0 || archive.wanted.size > 0)
   }
 
   /** What the names of this cluster's objects begin with. Rejects while the metadata can't be asked. */
@@ -159,7 +159,7 @@ export class Archiving {
   warnings(): readonly string[] {
     const { access, archives, logs } = this.#context
     if (this.#plan.isEmpty) return access.warnings()
-    const wanted = new Set(logs.all.flatMap(({ machine }) => machine.archive.wanted))
+    const wanted = new Set(logs.all.flatMap(({ machine }) => [...machine.archive.wanted.keys()]))
     const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
     return [
       ...unknown.map(
@@ -176,7 +176,7 @@ export class Archiving {
     const giveUpAtMs = clock.monotonic() + patienceMs
     const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
     const isDone = ({ leading, machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
-      !leading || isAbandoned || archive.wanted.every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
+      !leading || isAbandoned || [...archive.wanted.keys()].every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
     for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !isDone(stripe, end))) {
       if (clock.monotonic() >= giveUpAtMs || this.#isStopping)
         throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? `${left.length} logs are still being packed`)
@@ -203,8 +203,18 @@ export class Archiving {
 
   /** The records that a removed topic has in packs are not read any more. False when it can have none. */
   async removeTopic(stripe: Stripe, topic: string): Promise<boolean> {
-    const { archive, end } = stripe.machine
-    return archive.takes(topic) && (await stripe.changeArchive({ kind: 'hide', topic, before: end }))
+    const { machine } = stripe
+    if (!machine.archive.takes(topic)) return false
+    const hide = (): Promise<boolean> => stripe.changeArchive({ kind: 'hide', topic, before: machine.end })
+    const { end } = machine
+    const isHidden = await hide()
+    // This replica may have lagged. Now it has all that was acknowledged before the call.
+    return (machine.end > end && (await hide())) || isHidden
+  }
+
+  /** Before retention and the keeper of room are told of a new log. */
+  onLogOpened(stripe: Stripe): void {
+    this.#keeper.hold(stripe)
   }
 
   /** A log has been removed with all that it lists. */

@@ -15,10 +15,11 @@ import type { ArchivePlan } from './archive-plan.ts'
 const CHUNKS_STEP = 64
 const PACKS_AT_ONCE = 4
 
-/** How far a log has been thinned, by these settings and series. */
+/** How far a log has been thinned, by these settings and series, since its records were last replaced. */
 interface Thinning {
   readonly plan: ArchivePlan
   readonly series: readonly Series[]
+  readonly replacements: number
   /** By age. */
   readonly doneTo: Map<number, Position>
 }
@@ -58,7 +59,9 @@ export class LocalCopies {
     await machine.replacement.care(async () => {
       const { series } = machine.archive
       const known = this.#thinnings.get(machine)
-      const thinning = known?.plan === plan && known.series === series ? known : { plan, series, doneTo: new Map() }
+      const replacements = machine.replacement.count
+      const holds = known?.plan === plan && known.series === series && known.replacements === replacements
+      const thinning = holds ? known : { plan, series, replacements, doneTo: new Map() }
       this.#thinnings.set(machine, thinning)
       const removal = new RunRemoval(machine, this.#metricsOf(machine))
       for (const ageMs of plan.localAgesMs) while (!stopped() && (await this.#step(machine, thinning, removal, ageMs, nowMs)));

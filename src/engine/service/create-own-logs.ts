@@ -66,10 +66,12 @@ function createLogCare(table: LogTable, carers: LogCarers): LogCare {
         // A node without data has no files.
         if (segments === undefined) return
         const kept = partitions.add(stripe, partition, segments, metricsOf(machine.storage))
+        carers.archiving?.onLogOpened(stripe)
         upkeep.add(machine, kept)
         room?.addPartition(machine.log, kept, segments)
         return
       }
+      carers.archiving?.onLogOpened(stripe)
       const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)
       if (topic !== undefined) upkeep.add(machine, retention.add(machine, topic, segments))
       else {

@@ -49,9 +49,9 @@ export class ArchivedReads {
     const filters = new FilterSet(request.filters)
     if (!isArchived(machine, filters, from)) {
       const result = await machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, asStored)
-      if (!isArchived(machine, filters, from)) return result
+      if (!isArchived(machine, filters, from)) return withoutKeptLoss(machine, filters, from, result)
     }
-    return await machine.replacement.read(() => this.#readMerged(machine, filters, request))
+    return withoutKeptLoss(machine, filters, from, await machine.replacement.read(() => this.#readMerged(machine, filters, request)))
   }
 
   /** Packs have no index of keys: the records of the topic are looked through. */
@@ -160,6 +160,13 @@ const EVERYTHING = new FilterSet('all')
 
 const isArchived = (machine: StripeMachine, filters: FilterSet, from: Position): boolean =>
   from < localFrom(machine, seriesFor(machine, filters, from))
+
+/** A replica that has started again does not know whose records have left the beginning of its log, and tells every reader of a loss. Of archived topics it is known that there is none. */
+function withoutKeptLoss({ archive }: StripeMachine, filters: FilterSet, from: Position, result: ReadResult): ReadResult {
+  if (result.from <= from || !archive.keeps(filters, from, result.from)) return result
+  const { lost: _, ...rest } = result
+  return { ...rest, from }
+}
 
 /** What retention has removed of matching topics that have no archive, as far as that is known. */
 function removedOfOthers({ stored, archive }: StripeMachine, filters: FilterSet, from: Position, to: Position): number {

@@ -6,6 +6,7 @@ import { RecordCursor } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { Series } from '../../log/archived/series.ts'
+import { CHUNK_SPAN_MS_MAX } from '../../log/chunk-builder.ts'
 import { FilterSet } from '../../log/filter-set.ts'
 import { lastOfReads, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
@@ -33,7 +34,8 @@ export class ArchivedSearches {
     return await machine.replacement.read(async () => {
       // The local search ends at the beginning of a stretch that has left the disk, however old its records are.
       const [chunk] = await must(machine.stored, 'a log with archives is stored').log.chunks(local, to, 1)
-      const found = await Promise.all(all.map((series) => this.#positionIn(machine, series, timeMs, to)))
+      // A packed record may have the time of the first record of its chunk.
+      const found = await Promise.all(all.map((series) => this.#positionIn(machine, series, timeMs - CHUNK_SPAN_MS_MAX, to)))
       return Math.min(chunk?.base ?? to, ...found)
     })
   }
@@ -68,7 +70,9 @@ export class ArchivedSearches {
 
   async #positionIn(machine: StripeMachine, series: Series, timeMs: number, to: Position): Promise<Position> {
     const { kv, access, packs } = this.#context
-    const pack = await new PackList(kv, machine).since(series.id, timeMs, series.progress.start, to)
+    const list = new PackList(kv, machine)
+    await list.upToDate()
+    const pack = await list.since(series.id, timeMs, series.progress.start, to)
     if (pack === undefined) return to
     if (pack.oldestMs >= timeMs || pack.from >= to) return pack.from
     return await access.read(machine.log, series, pack, (placed) => packs.positionAt(placed, timeMs))

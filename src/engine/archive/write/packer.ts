@@ -44,7 +44,8 @@ export class Packer {
     const { clock, random, probe, owner, isStopping } = this.#context
     const { machine } = stripe
     const { end: from, packedTo } = series.progress
-    const isWanted = (): boolean => stripe.leading && !isStopping() && series.progress.isOpen && series.progress.end === from
+    const isWanted = (): boolean =>
+      stripe.leading && !machine.isAbandoned && !isStopping() && series.progress.isOpen && series.progress.end === from
     const { batches, to } = await machine.replacement.read(() => gather(machine, series, range, bytesMax, isWanted))
     if (!isWanted()) return false
     const extension = { kind: 'extend', series: series.id, from, to } as const

@@ -40,7 +40,7 @@ export class SeriesKeeper {
   hold(stripe: Stripe): ReadonlyMap<string, Selection> {
     const { log, stored, archive } = stripe.machine
     const selections = stored === undefined || this.#isCompacted(log) !== false ? NO_SELECTIONS : this.#selectionsOf(stripe)
-    archive.wanted = [...selections.keys()]
+    archive.wanted = selections
     return selections
   }
 

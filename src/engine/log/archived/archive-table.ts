@@ -2,8 +2,10 @@
 // What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
 import type { KvOperation, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { FilterSet } from '../filter-set.ts'
 import { damaged } from '../key-layout.ts'
 import { ArchiveKeys, hiddenTopicOf, PART, parseJson, partOf, putJson, seriesOf } from './archive-keys.ts'
+import type { Selection } from './selection.ts'
 import { type ArchiveChange, Series, type SeriesDefinition, type SeriesProgress } from './series.ts'
 
 type Change<Kind> = Extract<ArchiveChange, { readonly kind: Kind }>
@@ -20,8 +22,8 @@ interface Own {
 
 export class ArchiveTable {
   readonly keys: ArchiveKeys
-  /** Archives that the settings of this node name for the log. Until each has an open series, no record goes. */
-  wanted: readonly string[] = []
+  /** By archive, what the settings of this node send there. Until each has an open series with that selection, no record goes. */
+  wanted: ReadonlyMap<string, Selection> = new Map()
   #series: readonly Series[] = []
   readonly #hidden = new Map<string, Position>()
   #head: Head = { index: 0, nextSeries: 0 }
@@ -64,7 +66,7 @@ export class ArchiveTable {
 
   /** Retention and the keeper of room leave the records from here on: an archive may still have to get them. Infinity when none has. */
   get awaitedFrom(): Position {
-    if (this.wanted.some((archive) => this.openSeries(archive) === undefined)) return 0
+    for (const [archive, selection] of this.wanted) if (this.openSeries(archive)?.selection.equals(selection) !== true) return 0
     let from = Number.POSITIVE_INFINITY
     for (const { progress, safeTo } of this.#series) if (progress.isOpen || safeTo < progress.end) from = Math.min(from, safeTo)
     return from
@@ -80,8 +82,19 @@ export class ArchiveTable {
 
   /** Whether archives have the records of a topic in [from, to), which ends at or before `awaitedFrom`. */
   has(topic: string, from: Position, to: Position): boolean {
-    for (const series of this.#series) if (series.from <= from && to <= series.safeTo && series.selection.takes(topic)) return true
-    return false
+    // Replicas cut their chunks in different places: one may begin in a series and end in the next.
+    let reached = from
+    for (const series of this.#series)
+      if (series.from <= reached && series.safeTo > reached && series.selection.takes(topic)) reached = series.safeTo
+    return reached >= to
+  }
+
+  /** Whether all that ever matched in [from, to) is in packs that have not expired. */
+  keeps(filters: FilterSet, from: Position, to: Position): boolean {
+    let reached = from
+    for (const { progress, selection } of this.#series)
+      if (progress.start <= reached && progress.end > reached && selection.takesAll(filters)) reached = progress.end
+    return reached >= to
   }
 
   takes(topic: string): boolean {

@@ -21,7 +21,8 @@ export class PackList {
   /** Resolves when the store has every change of the table that was applied before the call. */
   async upToDate(): Promise<void> {
     const { writer } = must(this.#machine.stored, 'only a log that is stored lists its packs')
-    if (writer.writtenIndex < this.#machine.archive.index) await writer.persist()
+    // The machine writes nothing while a snapshot replaces its state.
+    if (writer.writtenIndex < this.#machine.archive.index && !this.#machine.isAbandoned) await this.#machine.persist()
   }
 
   /** The first packs of a series that end after a position. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which topics of a log go into one archive.
 import { FilterList } from '#base/filter-list'
-import { type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
+import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
 import type { FilterSet } from '../filter-set.ts'
 
@@ -41,6 +41,13 @@ export class Selection {
     if (filters.all) return true
     for (const topic of filters.exact) if (this.takes(topic)) return true
     return filters.wildcards.map(filterLevels).some((wanted) => this.#levels.some((taken) => overlaps(wanted, taken)))
+  }
+
+  /** True when certainly every topic that matches is taken. */
+  takesAll({ all, exact, wildcards }: FilterSet): boolean {
+    const isTaken = (wanted: FilterLevels): boolean =>
+      this.rules.find((rule) => (rule.isTaken ? covers : overlaps)(filterLevels(rule.filter), wanted))?.isTaken === true
+    return !all && [...exact].every((topic) => this.takes(topic)) && wildcards.map(filterLevels).every(isTaken)
   }
 
   equals(other: Selection): boolean {
