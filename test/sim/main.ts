@@ -3,6 +3,7 @@
 // Each of many seeds is run twice: as one node with MQTT clients, and as a cluster; a third of them as an engine by itself, too.
 // `--reference` puts the reference broker in the node's place. `--cluster` and `--engine` run these only, `--single` neither.
 // `--topologies` runs failures that last for ever, `--mutants` hunts planted bugs.
+import { runArchives, runLongHistory } from './archive/archive-main.ts'
 import { runBrokerClusters } from './cluster/broker/broker-main.ts'
 import { runClusters, runTopologies } from './cluster/cluster-main.ts'
 import { runMetaClusters } from './cluster/meta/meta-main.ts'
@@ -24,6 +25,8 @@ const ENGINE_SHARE = 3
 const BROKERS_SHARE = 5
 /** Of so many seeds one is run on a cluster that an operator changes. */
 const SCALING_SHARE = 12
+/** Of so many seeds one is run on nodes with archives. */
+const ARCHIVE_SHARE = 12
 const FLAGS: readonly string[] = [
   '--hash',
   '--reference',
@@ -36,6 +39,8 @@ const FLAGS: readonly string[] = [
   '--brokers',
   '--scaling',
   '--engine',
+  '--archive',
+  '--history',
 ]
 
 interface Arguments {
@@ -56,6 +61,10 @@ interface Arguments {
   readonly story: string | undefined
   /** Only the engine, without brokers. */
   readonly engine: boolean
+  /** Only nodes with archives. */
+  readonly archive: boolean
+  /** Only a long history behind a small disk. */
+  readonly history: boolean
   /** Without clusters. */
   readonly single: boolean
   /** Of a failure only the seed and what has found it: for whoever hunts planted bugs. */
@@ -78,8 +87,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --archive | --history | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME]\n',
       ].join('\n'),
@@ -91,6 +100,8 @@ async function main(): Promise<number> {
   if (given.brokers) return runBrokerClusters(given)
   if (given.meta) return runMetaClusters(given)
   if (given.engine) return runEngines(given)
+  if (given.archive) return runArchives(given)
+  if (given.history) return runLongHistory(given)
   const exitCode = await runSingle(given)
   if (exitCode !== 0 || given.single) return exitCode
   return (
@@ -99,6 +110,7 @@ async function main(): Promise<number> {
     (await runClusters(given)) ||
     (await runMetaClusters({ ...given, count: Math.ceil(given.count / META_SHARE) })) ||
     (await runBrokerClusters({ ...given, count: Math.ceil(given.count / BROKERS_SHARE) })) ||
+    (await runArchives({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
   )
 }
@@ -186,6 +198,8 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     scales: flags.has('--scaling'),
     story,
     engine: flags.has('--engine'),
+    archive: flags.has('--archive'),
+    history: flags.has('--history'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,
     brief: flags.has('--brief'),
     tailLines: numbers.get('--tail') ?? TAIL_LINES_DEFAULT,

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a seed draws for a cluster that serves MQTT clients: clients as those of a single node, machines, ways and faults as those of any cluster.
+import type { Config } from '#base/config/schema'
+import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
+import type { Life } from '../../life.ts'
 import type { NetworkConditions } from '../../network.ts'
 import type { SimRandom } from '../../random.ts'
 import {
@@ -26,6 +29,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly moves: boolean
   /** Absent where the nodes that keep data stay the same. */
   readonly scaling?: Scaling
+  /** Absent where no topic has an archive. */
+  readonly archiving?: { readonly archivesOf: (life: Life) => NodeArchives; readonly adjust: (config: Config) => Config }
 }
 
 /** What an operator does to three nodes with metadata and logs, and two brokers. */

@@ -40,7 +40,16 @@ export function composeBrokerNode(life: Life, ports: Ports, configuration: Broke
   const parts = clusterParts(life, configuration.host, world)
   const moves = configuration.moves || configuration.scaling !== undefined
   const cluster = moves ? { ...parts, bounds: { ...parts.bounds, spareAfterMs: SPARE_AFTER_MS } } : parts
-  const components = composeNode(ports, configOf(life.node, configuration), { unready: () => [], warnings: () => [], metrics }, cluster)
+  const { archiving, voters } = configuration
+  const config = configOf(life.node, configuration)
+  const view = { unready: () => [], warnings: () => [], metrics }
+  const components = composeNode(
+    ports,
+    archiving?.adjust(config) ?? config,
+    view,
+    voters === 1 ? undefined : cluster,
+    archiving?.archivesOf(life),
+  )
   const engine = components.find((component) => component instanceof EngineService)
   const host = components.find((component) => component instanceof RaftHost)
   if (engine === undefined || host === undefined) throw new SimFailure('a node with all roles has an engine')

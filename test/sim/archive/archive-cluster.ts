@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+// Whole nodes that share simulated archives, and what a checker may look at in them.
+import { must } from '#base/assert'
+import type { Config } from '#base/config/schema'
+import { readTopicTable, type TopicRow } from '#base/config/topic-table'
+import type { Archive } from '#contract/client/pack-store'
+import type { TopicSettingsClient, TopicTable } from '#contract/client/topic-settings-client'
+import { MetaService } from '#meta'
+import type { NodeArchives } from '../../../roles/compose/archives.ts'
+import { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
+import { EPOCH_MS } from '../clock.ts'
+import { BrokerCluster, type BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
+import { waitUntil } from '../cluster/liveness.ts'
+import type { Life } from '../life.ts'
+import { LogCollector } from '../logger.ts'
+import { SimNetwork } from '../network.ts'
+import { SimProbe } from '../probe.ts'
+import { SimFailure, type World } from '../world.ts'
+import type { ArchiveConfiguration } from './archive-configuration.ts'
+import { type BackendObserver, calmBackend, SimBackend } from './backend.ts'
+import { PackChecker } from './pack-checker.ts'
+import { ARCHIVE_NAMES } from './topics.ts'
+
+const RETENTION_ROUND_MS = 500
+const MEASURE_MS = 200
+
+/** Tells of the steps of archiving that have a probe. */
+class StepProbe extends SimProbe {
+  onStep: () => void = () => {}
+
+  override reached(name: string): void {
+    super.reached(name)
+    if (name.startsWith('engine.archive.') && !name.includes('read')) this.onStep()
+  }
+}
+
+export class ArchiveCluster {
+  readonly world: World
+  readonly configuration: ArchiveConfiguration
+  readonly log: LogCollector
+  readonly network: SimNetwork
+  readonly probe: StepProbe
+  readonly nodes: BrokerCluster
+  readonly backends: ReadonlyMap<string, SimBackend>
+  readonly packs: PackChecker
+  onCall: BackendObserver['onCall'] = () => 0
+  /** The most that any node has had on its disk, the key-value store included. Measured only where the disk is small. */
+  usedBytesMax = 0
+  #diskBytes: number | undefined
+
+  constructor(world: World, configuration: ArchiveConfiguration) {
+    this.world = world
+    this.configuration = configuration
+    this.log = new LogCollector(world)
+    this.network = new SimNetwork(world, world.random.stream('network'), configuration.cluster.network)
+    this.probe = new StepProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
+    const observer: BackendObserver = {
+      onCall: (call, life) => {
+        if (call === 'put') this.packs.noteLogs()
+        return this.onCall(call, life)
+      },
+      onRemove: (names) => this.packs.checkRemoval(names),
+      reached: (name) => this.probe.reached(name),
+    }
+    const calm = calmBackend(configuration.backend)
+    this.backends = new Map(ARCHIVE_NAMES.map((name) => [name, new SimBackend(world, world.random.stream(name), calm, observer)]))
+    const archiving = { archivesOf: (life: Life) => this.#archivesOf(life), adjust: (config: Config) => this.#adjust(config) }
+    this.nodes = new BrokerCluster(world, { ...configuration.cluster, archiving }, this.network, this.log, this.probe)
+    this.packs = new PackChecker(world, () => this.nodes.nodes(), [...this.backends.values()], this.probe)
+    this.#diskBytes = configuration.sizes.diskBytes
+    this.#limitDisks()
+  }
+
+  /** What the wall clocks of all nodes show. */
+  get realtimeMs(): number {
+    return EPOCH_MS + Math.floor(this.world.nowMs + must(this.nodes.nodes()[0], 'a cluster has a node').time.realtimeOffsetMs)
+  }
+
+  /** Those without data too. */
+  serving(): readonly BrokerNode[] {
+    return this.nodes.servers().filter(({ serving }) => serving)
+  }
+
+  disturb(): void {
+    this.nodes.disturb()
+    this.nodes.beginTrouble()
+    for (const backend of this.backends.values()) backend.conditions = this.configuration.backend
+  }
+
+  /** Disks become large too: what no archive takes may have filled them. */
+  heal(): void {
+    this.#diskBytes = undefined
+    this.nodes.heal()
+    for (const backend of this.backends.values()) backend.heal()
+  }
+
+  /** Runs the world until `left` names nothing. */
+  until(what: string, left: () => readonly string[]): Promise<void> {
+    const describe = (): string => [...left().slice(0, 10), this.nodes.describe()].join('\n  ')
+    return waitUntil(this.world, this.configuration.cluster.host, what, () => left().length === 0, describe)
+  }
+
+  allServe(): Promise<void> {
+    return this.until('all nodes serve', () => (this.nodes.isServing ? [] : ['some do not']))
+  }
+
+  /** The simulated key-value store takes no room of the simulated disk, so the disk shrinks by what the store has. */
+  #limitDisks(): void {
+    if (this.#diskBytes === undefined) return
+    for (const node of this.nodes.nodes()) {
+      const storeBytes = storeBytesOf(node)
+      this.usedBytesMax = Math.max(this.usedBytesMax, storeBytes + node.usedBytes())
+      node.limitDisk(Math.max(0, this.#diskBytes - storeBytes))
+    }
+    this.world.schedule('check', undefined, MEASURE_MS, () => this.#limitDisks())
+  }
+
+  #archivesOf(life: Life): NodeArchives {
+    const { packBytes, packAgeMs, deleteAfterMs } = this.configuration.sizes
+    const never = Number.POSITIVE_INFINITY
+    const limits = { packBytes, packAgeMs, deleteAfterMs, maxAgeMs: never, snapshotIntervalMs: never }
+    const all = [...this.backends].map(([name, backend]) => ({ name, store: backend.storeFor(life), ...limits }) satisfies Archive)
+    return {
+      name: 'archives',
+      start: async () => {},
+      stop: async () => {
+        for (const { store } of all) store.close()
+      },
+      get: (name) => all.find((archive) => archive.name === name),
+      all: () => all,
+      describe: () => undefined,
+      problemOf: () => undefined,
+    }
+  }
+
+  #adjust(config: Config): Config {
+    const { tables, sizes } = this.configuration
+    const { segmentBytes, walBytes, tailBytes, cacheBytes, retentionMs, diskBytes } = sizes
+    const retention = { maxAge: retentionMs, maxBytes: 0, checkInterval: RETENTION_ROUND_MS }
+    const engine = { ...config.engine, segmentBytes, walBytes, tailBytes, archiveCacheBytes: cacheBytes, retention }
+    const limits = diskBytes === undefined ? config.limits : { ...config.limits, diskFreeMin: Number.POSITIVE_INFINITY }
+    return { ...config, engine, limits, topic: tables.map(rowOf) }
+  }
+}
+
+export function rowOf(table: TopicTable): TopicRow {
+  const reading = readTopicTable('drawn', table)
+  if (reading.kind === 'refused') throw new SimFailure(`a drawn table is refused: ${JSON.stringify(reading.problems)}`)
+  return reading.row
+}
+
+export function storeBytesOf({ stored }: BrokerNode): number {
+  let bytes = 0
+  stored.walk('', '\xff', false, (key, value) => {
+    bytes += key.length + value.length
+    return true
+  })
+  return bytes
+}
+
+/** The replicas of which a node stores more than the newest records in memory. */
+export const machinesOf = ({ engine }: BrokerProgram): readonly StripeMachine[] =>
+  engine.machines().flatMap(({ machine }) => (machine instanceof StripeMachine && machine.stored !== undefined ? [machine] : []))
+
+export const settingsOf = ({ components }: BrokerProgram): TopicSettingsClient =>
+  must(
+    components.find((component) => component instanceof MetaService),
+    'a node has the meta service',
+  ).topicSettings

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// The faults that archives bring: spells of a backend, a node that dies at a step of archiving, and a leader that is cut off while its pack is on its way.
+import type { Life } from '../life.ts'
+import type { SimRandom } from '../random.ts'
+import type { ArchiveCluster } from './archive-cluster.ts'
+import type { BackendCall } from './backend.ts'
+
+const SPELL_MS_MEAN = 3_000
+/** Long enough for the others to elect a leader, and for that to pack. */
+const RIVAL_MS = 4_000
+
+export class ArchiveFaults {
+  readonly #cluster: ArchiveCluster
+  readonly #random: SimRandom
+  #hasRival = false
+  #isStopped = false
+
+  constructor(cluster: ArchiveCluster, random: SimRandom) {
+    this.#cluster = cluster
+    this.#random = random
+    cluster.onCall = (call, life) => this.#onCall(call, life)
+    cluster.probe.onStep = () => this.#mayDie(cluster.world.eventLife, 2)
+    this.#spellLater()
+  }
+
+  /** No fault begins any more. What has been done is undone by the cluster. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  #onCall(call: BackendCall, life: Life): number {
+    const { backend, faults, cluster } = this.#cluster.configuration
+    if (call !== 'read' || this.#random.chance(0.1)) this.#mayDie(life, 2 * backend.delayMs)
+    if (call !== 'put' || this.#hasRival || this.#isStopped || cluster.voters === 1 || !this.#random.chance(faults.rivalRatio)) return 0
+    const { peers } = this.#cluster.nodes
+    const others = this.#cluster.nodes.nodes().filter(({ id }) => id !== life.node)
+    const ways = others.flatMap(({ id }) => [[id, life.node] as const, [life.node, id] as const])
+    this.#hasRival = true
+    this.#cluster.probe.reached('fault.rival')
+    for (const [from, to] of ways) peers.cut(from, to)
+    this.#later(RIVAL_MS, () => {
+      this.#hasRival = false
+      for (const [from, to] of ways) peers.restore(from, to)
+    })
+    // Its proposal comes before that of the next leader, or after it.
+    return this.#random.fraction() * 2 * RIVAL_MS
+  }
+
+  /** `withinMs`: about as long as the step takes. */
+  #mayDie(life: Life | undefined, withinMs: number): void {
+    if (life === undefined || this.#isStopped || !this.#random.chance(this.#cluster.configuration.faults.deathRatio)) return
+    const ending = this.#random.pick(['crash', 'crash', 'kill', 'stop'] as const)
+    this.#later(this.#random.delayMs(withinMs), () => {
+      const node = this.#cluster.nodes.nodes().find((one) => one.life === life)
+      this.#cluster.probe.reached(`fault.step-${ending}`)
+      node?.[ending]()
+    })
+  }
+
+  #spellLater(): void {
+    const { spellMs } = this.#cluster.configuration.faults
+    if (spellMs === undefined) return
+    this.#later(this.#random.delayMs(spellMs), () => {
+      const backend = this.#random.pick([...this.#cluster.backends.values()])
+      const spell = this.#random.pick(['slow', 'down', 'read-only', 'cut-off'] as const)
+      this.#cluster.probe.reached(`fault.backend-${spell}`)
+      if (spell === 'cut-off') backend.cutOff.add(this.#random.pick(this.#cluster.nodes.nodes()).id)
+      else backend.state = spell
+      this.#later(this.#random.delayMs(SPELL_MS_MEAN), () => {
+        backend.state = 'up'
+        backend.cutOff.clear()
+      })
+      this.#spellLater()
+    })
+  }
+
+  #later(delayMs: number, act: () => void): void {
+    this.#cluster.world.schedule('fault', undefined, delayMs, () => {
+      if (!this.#isStopped) act()
+    })
+  }
+}

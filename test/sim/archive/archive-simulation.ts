@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+// One run of nodes with archives: under fire, then healed until all is packed, read back and swept.
+import { DeliveryOracle } from '../checker/delivery-oracle.ts'
+import { portOf } from '../cluster/broker/broker-program.ts'
+import { compareReplicas } from '../cluster/broker/replica-checker.ts'
+import { ClusterFaults } from '../cluster/cluster-faults.ts'
+import { LastLook } from '../last-look.ts'
+import type { LogCollector } from '../logger.ts'
+import { Crowd } from '../workload/crowd.ts'
+import { World } from '../world.ts'
+import { ArchiveCluster } from './archive-cluster.ts'
+import { type ArchiveConfiguration, drawArchiveConfiguration, isPressed } from './archive-configuration.ts'
+import { ArchiveFaults } from './archive-faults.ts'
+import { Calls } from './calls.ts'
+import { Ending } from './ending.ts'
+import { Ledger } from './ledger.ts'
+import { Workload } from './workload.ts'
+
+export interface ArchiveResult {
+  readonly hash: string
+  readonly events: number
+  /** Records whose place is known, or messages that clients have published. */
+  readonly records: number
+  /** Records that readers have got, or deliveries. */
+  readonly reads: number
+  /** Faults and rare paths. */
+  readonly reached: ReadonlyMap<string, number>
+}
+
+export class ArchiveSimulation {
+  readonly world: World
+  readonly log: LogCollector
+  readonly configuration: ArchiveConfiguration
+  readonly #cluster: ArchiveCluster
+  readonly #calls: Calls
+  readonly #ledger: Ledger
+
+  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+    this.world = new World({ seed, recording })
+    this.configuration = drawArchiveConfiguration(this.world.random.stream('archive configuration'))
+    this.#cluster = new ArchiveCluster(this.world, this.configuration)
+    this.log = this.#cluster.log
+    this.#calls = new Calls(this.#cluster)
+    this.#ledger = new Ledger(() => this.#cluster.realtimeMs, isPressed(this.configuration.sizes))
+  }
+
+  /** Throws what went wrong. */
+  async run(): Promise<ArchiveResult> {
+    const { world, configuration } = this
+    const cluster = this.#cluster
+    await cluster.allServe()
+    const sessions = configuration.hasSessions ? this.#createSessions() : undefined
+    new Workload(cluster, this.#calls, this.#ledger, world.random.stream('workload'))
+    cluster.disturb()
+    const ofNodes = new ClusterFaults(cluster.nodes, world.random.stream('faults'), configuration.cluster.faults)
+    const ofArchives = new ArchiveFaults(cluster, world.random.stream('archive faults'))
+    await world.runFor(configuration.durationMs)
+    for (const part of [ofNodes, ofArchives, this.#calls]) part.stop()
+    cluster.heal()
+    sessions?.crowd.settle()
+    await cluster.allServe()
+    await sessions?.end.keepPromises()
+    const ending = new Ending(cluster, this.#calls)
+    await ending.catchUp()
+    await ending.sweep()
+    await (sessions === undefined ? ending.readAll(this.#ledger) : this.#readHistory(sessions.end))
+    return {
+      hash: `${world.trace.hash()}-${world.random.uint32().toString(16)}`,
+      events: world.events,
+      records: sessions?.oracle.published ?? this.#ledger.placed,
+      reads: sessions?.oracle.deliveries ?? this.#ledger.reads,
+      reached: new Map([...cluster.probe.counts(), ...ofNodes.counts(), ...(cluster.nodes.holdings?.counts ?? [])]),
+    }
+  }
+
+  /** MQTT clients, with the checkers that they have in any other run. */
+  #createSessions(): { readonly crowd: Crowd; readonly oracle: DeliveryOracle; readonly end: LastLook } {
+    const { world } = this
+    const { nodes, network, probe } = this.#cluster
+    const { workload } = this.configuration.cluster
+    const oracle = new DeliveryOracle(nodes, () => world.nowMs)
+    const crowd = new Crowd({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
+    crowd.createClients(world.random.stream('clients'))
+    crowd.createWorkers(world.random.stream('workers'), false)
+    probe.reached('run.sessions')
+    return { crowd, oracle, end: new LastLook(world, network, oracle, crowd) }
+  }
+
+  async #readHistory(end: LastLook): Promise<void> {
+    const serving = this.#cluster.serving()
+    await end.checkHistory(portOf(this.world.random.stream('reader').pick(serving).id))
+    await this.world.runUntil(
+      compareReplicas(serving.flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine }] : []))),
+    )
+  }
+}

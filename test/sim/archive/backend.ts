@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+// One archive that all nodes share. Its faults: it is slow, down for all or for one node, or read-only; it loses answers; a put that it has given up lands later; its lists lag.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
+import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
+import { type Life, never } from '../life.ts'
+import type { SimRandom } from '../random.ts'
+import type { World } from '../world.ts'
+import { ArchiveViolation } from './violation.ts'
+
+export type BackendCall = 'put' | 'read' | 'list' | 'remove'
+
+export interface BackendConditions {
+  readonly delayMs: number
+  /** Of calls, those that are done and rejected all the same. */
+  readonly lossRatio: number
+  /** Of puts, those that are rejected and land later. */
+  readonly lateRatio: number
+  /** Lists show a change after up to this time. */
+  readonly listLagMs: number
+}
+
+export interface BackendObserver {
+  /** A process begins a call. Returns how much longer than usual the call is on its way. */
+  onCall(call: BackendCall, life: Life): number
+  /** A process asks that these be deleted. */
+  onRemove(names: readonly string[]): void
+  reached(name: string): void
+}
+
+const LATE_MS_MEAN = 4_000
+const LISTED_MAX = 20
+
+const unreachable = (what: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, `the simulated archive ${what}`)
+
+export const calmBackend = ({ delayMs }: BackendConditions): BackendConditions => ({ delayMs, lossRatio: 0, lateRatio: 0, listLagMs: 0 })
+
+export class SimBackend {
+  readonly objects = new Map<string, Buffer>()
+  conditions: BackendConditions
+  state: 'up' | 'slow' | 'down' | 'read-only' = 'up'
+  /** It is down for these alone. */
+  readonly cutOff = new Set<NodeId>()
+  readonly #world: World
+  readonly #random: SimRandom
+  readonly #observer: BackendObserver
+  /** What lists show. */
+  readonly #listed = new Map<string, number>()
+  #latePuts = 0
+
+  constructor(world: World, random: SimRandom, conditions: BackendConditions, observer: BackendObserver) {
+    this.#world = world
+    this.#random = random
+    this.conditions = conditions
+    this.#observer = observer
+  }
+
+  /** No put that was given up is still on its way. */
+  get isSettled(): boolean {
+    return this.#latePuts === 0
+  }
+
+  heal(): void {
+    this.conditions = calmBackend(this.conditions)
+    this.state = 'up'
+    this.cutOff.clear()
+  }
+
+  /** The store as one process has it. A call that the process has begun goes on when it dies. */
+  storeFor(life: Life): PackStore & { close(): void } {
+    const waiting = new Set<(error: unknown) => void>()
+    let isClosed = false
+    const call = <Result>(kind: BackendCall, work: () => Result): Promise<Result> => {
+      if (!life.alive) return never()
+      if (isClosed) return Promise.reject(unreachable('is closed'))
+      return new Promise<Result>((resolve, reject) => {
+        waiting.add(reject)
+        this.#carry(kind, life, work, (outcome) => {
+          waiting.delete(reject)
+          if ('result' in outcome) resolve(outcome.result)
+          else reject(outcome.error)
+        })
+      })
+    }
+    return {
+      put: (name, parts) => {
+        const bytes = Buffer.concat(parts)
+        return call('put', () => this.#put(name, bytes))
+      },
+      read: (name, ranges) => call('read', () => this.#read(name, ranges)),
+      list: (prefix, after = '') => call('list', () => this.#list(prefix, after)),
+      remove: (names) => {
+        if (life.alive) this.#observer.onRemove(names)
+        return call('remove', () => this.#remove(names))
+      },
+      close: () => {
+        isClosed = true
+        for (const reject of waiting) reject(unreachable('is closed'))
+      },
+    }
+  }
+
+  #carry<Result>(
+    call: BackendCall,
+    life: Life,
+    work: () => Result,
+    answer: (outcome: { readonly result: Result } | { readonly error: PlatformError }) => void,
+  ): void {
+    const reply = (outcome: Parameters<typeof answer>[0]): void =>
+      void this.#world.schedule('network', life, this.#wayMs(), () => answer(outcome))
+    this.#world.schedule('network', undefined, this.#wayMs() + this.#observer.onCall(call, life), () => {
+      try {
+        this.#admit(call, life.node)
+        const result = work()
+        if (!this.#random.chance(this.conditions.lossRatio)) return reply({ result })
+        this.#observer.reached('backend.answer-lost')
+        reply({ error: unreachable('has lost its answer') })
+      } catch (error) {
+        if (!(error instanceof PlatformError)) throw error
+        reply({ error })
+      }
+    })
+  }
+
+  #wayMs(): number {
+    return this.#random.delayMs(this.state === 'slow' ? 1_000 : this.conditions.delayMs)
+  }
+
+  #admit(call: BackendCall, node: NodeId): void {
+    if (this.state === 'down' || this.cutOff.has(node)) throw unreachable('is down')
+    if (this.state === 'read-only' && (call === 'put' || call === 'remove'))
+      throw new PlatformError(ERROR_CODES.configInvalid, 'the simulated archive is read-only')
+  }
+
+  #put(name: string, bytes: Buffer): void {
+    if (this.objects.get(name)?.equals(bytes) === false) throw new ArchiveViolation('objects', `${name} is put again with other bytes`)
+    if (!this.#random.chance(this.conditions.lateRatio)) {
+      this.#change(name, bytes)
+      return
+    }
+    this.#latePuts++
+    this.#world.schedule('network', undefined, this.#random.delayMs(LATE_MS_MEAN), () => {
+      this.#latePuts--
+      this.#observer.reached('backend.put-late')
+      this.#change(name, bytes)
+    })
+    throw unreachable('has not answered in time')
+  }
+
+  #read(name: string, ranges: readonly ByteRange[]): readonly Buffer[] {
+    const bytes = this.objects.get(name)
+    if (bytes === undefined) throw new PlatformError(ERROR_CODES.notFound, `the simulated archive has no object ${name}`)
+    return ranges.map(({ offset, length }) => {
+      if (offset + length > bytes.length) throw new ArchiveViolation('objects', `${name} is read beyond its end`)
+      return Buffer.from(bytes.subarray(offset, offset + length))
+    })
+  }
+
+  #list(prefix: string, after: string): readonly StoredObject[] {
+    const names = [...this.#listed.keys()].filter((name) => name.startsWith(prefix) && name > after).sort()
+    return names.slice(0, LISTED_MAX).map((name) => ({ name, bytes: this.#listed.get(name) ?? 0 }))
+  }
+
+  #remove(names: readonly string[]): void {
+    for (const name of names) this.#change(name, undefined)
+  }
+
+  #change(name: string, bytes: Buffer | undefined): void {
+    if (bytes === undefined) this.objects.delete(name)
+    else this.objects.set(name, bytes)
+    const show = (): void => {
+      const now = this.objects.get(name)
+      if (now === undefined) this.#listed.delete(name)
+      else this.#listed.set(name, now.length)
+    }
+    if (this.conditions.listLagMs === 0) show()
+    else this.#world.schedule('network', undefined, this.#random.fraction() * this.conditions.listLagMs, show)
+  }
+}

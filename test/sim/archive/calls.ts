@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// Calls into the processes of a cluster, as their own parts would make them. A call may be refused for now, or end with its process; it must not hang, or report damage.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
+import type { Life } from '../life.ts'
+import type { SimRandom } from '../random.ts'
+import type { ArchiveCluster } from './archive-cluster.ts'
+import { ArchiveViolation } from './violation.ts'
+
+type Work = (program: BrokerProgram, who: string) => Promise<void>
+
+export class Calls {
+  readonly #cluster: ArchiveCluster
+  readonly #underWay = new Set<{ readonly life: Life; readonly what: string }>()
+  #isStopped = false
+
+  constructor(cluster: ArchiveCluster) {
+    this.#cluster = cluster
+  }
+
+  /** Calls that wait in processes that run. */
+  get waiting(): readonly string[] {
+    for (const call of this.#underWay) if (!call.life.alive) this.#underWay.delete(call)
+    return [...this.#underWay].map(({ life, what }) => `node ${life.node}: ${what}`)
+  }
+
+  /** Makes calls on any node that serves, until `stop`. No more than `atOnce` of them wait in one process. */
+  repeat(what: string, random: SimRandom, { everyMs, atOnce }: { readonly everyMs: number; readonly atOnce: number }, work: Work): void {
+    const next = (): void => {
+      if (this.#isStopped) return
+      const serving = this.#cluster.serving()
+      const node = serving.length === 0 ? undefined : random.pick(serving)
+      const waiting = [...this.#underWay].filter((call) => call.what === what && call.life === node?.life)
+      if (node !== undefined && waiting.length < atOnce) this.make(what, node, work)
+      this.#cluster.world.schedule('client', undefined, random.delayMs(everyMs), next)
+    }
+    this.#cluster.world.schedule('client', undefined, random.delayMs(everyMs), next)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  make(what: string, { life, program, id }: BrokerNode, work: Work): void {
+    if (program === undefined) return
+    const call = { life, what }
+    this.#underWay.add(call)
+    this.#cluster.world.schedule('client', life, 0, () => {
+      void work(program, `node ${id}`)
+        .catch((error: unknown) => {
+          if (life.alive) this.#refused(`node ${id}: ${what}`, error)
+        })
+        .finally(() => this.#underWay.delete(call))
+    })
+  }
+
+  #refused(what: string, error: unknown): void {
+    const { world, probe } = this.#cluster
+    if (!isPlatformError(error)) world.fail(error)
+    else if (error.code === ERROR_CODES.dataDamaged) world.fail(new ArchiveViolation('report', `${what}: ${error.message}`))
+    else probe.reached('call.refused')
+  }
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a checker of archives says when a promise is broken.
+
+export type ArchivePromise =
+  /** A reader passes a record that it is owed. */
+  | 'lost'
+  /** A record comes twice, out of order, or outside of what was asked for. */
+  | 'order'
+  /** A record is not what was appended at its position. */
+  | 'content'
+  /** A reader is told of a loss, or of damage, that there is not. */
+  | 'report'
+  /** `positionAt` leads past a record of that time. */
+  | 'time'
+  /** A record is read although it was removed, or has expired. */
+  | 'removal'
+  /** An object that a log lists is missing or deleted, or objects are misused. */
+  | 'objects'
+  /** The list of a series contradicts itself. */
+  | 'packs'
+  /** A node keeps more than its disk is to hold. */
+  | 'disk'
+
+export class ArchiveViolation extends Error {
+  override readonly name = 'ArchiveViolation'
+  readonly checker: ArchivePromise
+
+  constructor(checker: ArchivePromise, message: string) {
+    super(`${checker}: ${message}`)
+    this.checker = checker
+  }
+}
