@@ -25,7 +25,7 @@ export class NodeWebClient implements WebClient {
           : requestPlain(url, { ...options, agent: this.#plain })
       request.on('error', reject)
       request.on('response', (response) => {
-        readAnswer(response, answerBytesMax)
+        void readAnswer(response, answerBytesMax)
           .then(resolve, reject)
           // A server that has refused the request may never take the rest of its body.
           .finally(() => request.writableFinished || request.destroy())
