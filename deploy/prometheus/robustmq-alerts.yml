@@ -27,6 +27,15 @@ groups:
           summary: "stored data of {{ $labels.instance }} is damaged"
           description: "`robustmq ctl logs` shows where, /health/ready says more."
 
+      - alert: RobustmqArchiveFails
+        expr: increase(robustmq_archive_failures_total[3m]) > 0 or robustmq_archive_damaged_packs > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot use an archive"
+          description: "Messages stay on the local disk meanwhile. `robustmq ctl archive list` says why."
+
       - alert: RobustmqMessagesMissed
         expr: sum by (instance, reason) (rate(robustmq_messages_dropped_total[5m])) > 0
         for: 5m

@@ -17,6 +17,8 @@ export interface LoadSession {
   readonly clean: boolean
   /** The topic of a will of QoS 1. */
   readonly will?: string | undefined
+  /** Told where the payload of each message of QoS 1 begins. */
+  readonly onPayload?: (bytes: Buffer, at: number) => void
 }
 
 interface Waiter {
@@ -41,6 +43,7 @@ export class LoadClient {
   /** performance.now() of the first and of the last message. */
   firstAtMs = 0
   lastAtMs = 0
+  #onPayload: LoadSession['onPayload']
 
   private constructor(socket: Socket) {
     this.#socket = socket
@@ -52,10 +55,11 @@ export class LoadClient {
     })
   }
 
-  static async connect(port: number, clientId: string, { clean, will }: LoadSession): Promise<LoadClient> {
+  static async connect(port: number, clientId: string, { clean, will, onPayload }: LoadSession): Promise<LoadClient> {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await once(socket, 'connect')
     const client = new LoadClient(socket)
+    client.#onPayload = onPayload
     const flags = (clean ? 0x02 : 0) | (will === undefined ? 0 : 0x0c)
     const variable = Buffer.from([0, 4, 0x4d, 0x51, 0x54, 0x54, 4, flags, 0, 0])
     const words = will === undefined ? [clientId] : [clientId, will, 'gone']
@@ -173,6 +177,7 @@ export class LoadClient {
       if ((head & 0x06) === 0) return
       const id = begin + 2 + bytes.readUInt16BE(begin)
       acknowledgements.push(0x40, 2, bytes[id] as number, bytes[id + 1] as number)
+      this.#onPayload?.(bytes, id + 2)
     } else if (type === TYPE.connack) {
       // Who waits for it finds the connection closed.
       if (bytes[begin + 1] !== 0) {

@@ -3,12 +3,9 @@
 // not end, publishers must go on as soon as there is room, and what the sessions that are away are owed must be there. Takes root (a file system of its own).
 //
 //   node dist/test/bench/small-disk.js [MINUTES = 10] [MIB = 1024] [MESSAGES PER SECOND = 10000] [key=value …]
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { fetchText, residentKiB } from '../cluster/process-figures.ts'
 import { ServerProcess } from '../cluster/server-process.ts'
+import { ImageDisk } from './image-disk.ts'
 import { LoadClient } from './load-client.ts'
 
 const PUBLISHERS = 4
@@ -20,49 +17,8 @@ const PAYLOAD = Buffer.alloc(1000, 'x')
 const FULL_MS = 60_000
 /** What a session is owed is given up when nothing has come for so long. */
 const SILENCE_MS = 30_000
-const MIB = 1024 * 1024
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
-
-/** A file of a fixed size, with a file system in it. */
-class ImageDisk {
-  readonly root = mkdtempSync(join(tmpdir(), 'robustmq-disk-'))
-  readonly directory = join(this.root, 'mounted')
-  #filling: ChildProcess | undefined
-
-  constructor(sizeMiB: number) {
-    const image = join(this.root, 'image')
-    mkdirSync(this.directory)
-    execFileSync('truncate', ['-s', `${sizeMiB}M`, image])
-    execFileSync('mkfs.ext4', ['-q', '-m', '0', image])
-    execFileSync('mount', ['-o', 'loop', image, this.directory])
-  }
-
-  get freeMiB(): number {
-    const { bavail, bsize } = statfsSync(this.directory)
-    return Math.round((bavail * bsize) / MIB)
-  }
-
-  /** Takes all room, also what is freed later. */
-  fill(): void {
-    this.#filling = spawn('sh', ['-c', 'while :; do cat /dev/zero >> "$0" 2>/dev/null; sleep 0.2; done', join(this.directory, 'foreign')], {
-      stdio: 'ignore',
-      detached: true,
-    })
-  }
-
-  clear(): void {
-    if (this.#filling?.pid !== undefined) process.kill(-this.#filling.pid, 'SIGKILL')
-    this.#filling = undefined
-    rmSync(join(this.directory, 'foreign'), { force: true })
-  }
-
-  remove(): void {
-    this.clear()
-    execFileSync('umount', ['-l', this.directory])
-    rmSync(this.root, { recursive: true, force: true })
-  }
-}
 
 interface Stay {
   readonly stayMs: number

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { MetaCluster } from './meta-cluster.ts'
 import { done, picture } from './operator-command.ts'
 import { Publisher, readAll, subscribeAndLeave } from './publisher.ts'
-import { storedStates, TOPIC_TABLES } from './released/stored-states.ts'
+import { storedStates, topicTables } from './released/stored-states.ts'
 import { ServerProcess, temporaryDirectory } from './server-process.ts'
 
 const PASSWORD = 'password of the test'
@@ -64,7 +64,7 @@ async function assertHeld(port: number, publisher: Publisher, acknowledged: Read
 
 test('a backup of a node under load has all that was acknowledged; one that is not whole is refused', async (context: TestContext) => {
   const files = temporaryDirectory(context)
-  const options = { settings: [SMALL_FILES, `admin.password=${PASSWORD}`], config: TOPIC_TABLES, context }
+  const options = { settings: [SMALL_FILES, `admin.password=${PASSWORD}`], config: topicTables(), context }
   const old = await ServerProcess.start({ ...options, directory: temporaryDirectory(context) })
   const states = storedStates()
   for (const state of states) await state.write(old.port)

@@ -7,7 +7,7 @@ import { MetaCluster } from './meta-cluster.ts'
 import { done, picture } from './operator-command.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from './publisher.ts'
 import { type ConnectOptions, RawClient } from './raw-client.ts'
-import { storedStates, TOPIC_TABLES } from './released/stored-states.ts'
+import { storedStates, topicTables } from './released/stored-states.ts'
 
 const ALL_ROLES = 'roles=meta,broker,engine'
 /** Few, since this is about what is stored, not about load. */
@@ -22,7 +22,7 @@ test('a node that ran alone becomes one of three under load, without a moment in
     nodes: 1,
     isAlone: true,
     settings: [ALL_ROLES, 'engine.segment_bytes=1MiB'],
-    config: TOPIC_TABLES,
+    config: topicTables(),
   })
   const portOf = (node: number): number => cluster.process(node).port
   const states = storedStates()

@@ -8,6 +8,8 @@ export interface ReleasedCommit {
   readonly reason: string
   /** It serves Kafka clients, and stores what they bring. */
   readonly hasKafka?: boolean
+  /** It keeps older messages in archives. */
+  readonly hasArchives?: boolean
 }
 
 /** Of a cluster, nodes of this version and of today's work together while they are exchanged. Replace it by that of each release. */

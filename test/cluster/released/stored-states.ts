@@ -20,10 +20,14 @@ const PLACES: readonly string[] = STORAGES.flatMap((storage) => MODELS.map((mode
 const isLasting = ({ topic }: Pick<Publish, 'topic'>): boolean => !topic.startsWith('memory/')
 const LASTING: readonly string[] = PLACES.filter((place) => isLasting({ topic: place }))
 
-/** Tables of a configuration file that keep the topics of each place there. */
-export const TOPIC_TABLES = STORAGES.flatMap((storage) =>
-  MODELS.map((model) => `\n[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`),
-).join('')
+/** Tables of a configuration file that keep the topics of each place there. `ofLasting`: more keys for those on disk. */
+export const topicTables = (ofLasting = ''): string =>
+  STORAGES.flatMap((storage) =>
+    MODELS.map((model) => {
+      const table = `\n[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`
+      return storage === 'memory' ? table : table + ofLasting
+    }),
+  ).join('')
 
 /** In the order in which they are written: what comes due by itself is last. */
 export const storedStates = (): readonly StoredState[] => [

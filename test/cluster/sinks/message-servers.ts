@@ -53,7 +53,7 @@ export function findOnPath(context: TestContext, program: string, condaPackage: 
 }
 
 /** A server of S3 that checks signatures. From conda-forge, as above. `writer` has rights in the bucket 'plant', `admin` everywhere; the secret of both is 'secret'. */
-export async function startSeaweedfs(context: TestContext): Promise<UserServer | undefined> {
+export async function startSeaweedfs(context: TestContext, volumeMiB = 16): Promise<UserServer | undefined> {
   const program = findOnPath(context, 'weed', 'seaweedfs')
   if (program === undefined) return undefined
   const directory = temporaryDirectory(context)
@@ -80,7 +80,7 @@ export async function startSeaweedfs(context: TestContext): Promise<UserServer |
     `-filer.localSocket=${directory}/filer`,
     '-master.telemetry=false',
     '-master.telemetry.url=',
-    '-master.volumeSizeLimitMB=16',
+    `-master.volumeSizeLimitMB=${volumeMiB}`,
     '-volume.max=50',
   ]
   return await launch(context, directory, port, [program, 'server', ...options, ...ports])
