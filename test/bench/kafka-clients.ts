@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Real Kafka clients, each with its own defaults and all its codecs, produce and consume in a group that grows and shrinks, while each node is killed in turn and started again.
 //
-//   node dist/test/bench/kafka-clients.js [--nodes 1|3] [--down SECONDS] [--tuned] [--set KEY=VALUE] [CLIENT…]
+//   node dist/test/bench/kafka-clients.js [--nodes 1|3] [--down SECONDS] [--tuned producers|all] [--set KEY=VALUE] [CLIENT…]
 //
 // The table says what was lost or repeated, and for how long a partition took no message ("producer s") or gave none to the group ("group s"). On one node these pauses
-// include the time in which it is down. --tuned gives the libraries of Node.js the settings that docs/kafka.md advises. It ends with 1 when messages are lost, doubled or
-// out of order, or a client does not go on.
+// include the time in which it is down. A group gets nothing while its producer waits. --tuned gives @platformatic/kafka the settings that
+// docs/kafka.md advises. It ends with 1 when messages are lost, doubled or out of order, or a client does not go on.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -109,9 +109,9 @@ async function report(bootstrap: string, all: ReadonlyMap<string, SteadyClients>
 async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { nodes: { type: 'string' }, down: { type: 'string' }, tuned: { type: 'boolean' }, set: { type: 'string', multiple: true } },
+    options: { nodes: { type: 'string' }, down: { type: 'string' }, tuned: { type: 'string' }, set: { type: 'string', multiple: true } },
   })
-  const { nodes: count = '3', down = 3, tuned = false, set = [] } = values
+  const { nodes: count = '3', down = 3, tuned = 'none', set = [] } = values
   const names = positionals.length > 0 ? positionals : Object.keys(CLIENTS)
   if (!['1', '3'].includes(count) || !names.every((name) => name in CLIENTS))
     throw new Error(`there are 1 or 3 nodes, and the clients ${Object.keys(CLIENTS).join(', ')}`)
@@ -122,7 +122,7 @@ async function main(): Promise<void> {
     const topics = names.map((topic) => ({ topic, numPartitions: PARTITIONS.length }))
     await withAdmin(nodes.bootstrap, (admin) => admin.createTopics({ topics }))
     const start = (name: string): SteadyClients => {
-      const program = CLIENTS[name]?.program ?? [process.execPath, NODE_PROGRAM, name, tuned ? 'tuned' : 'default']
+      const program = CLIENTS[name]?.program ?? [process.execPath, NODE_PROGRAM, name, tuned]
       return new SteadyClients(context, program, {
         bootstrap: nodes.bootstrap,
         topic: name,

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts together what serves producers and consumers. Names every part and decides nothing.
 import { LoopShare } from '#base/loop-share'
+import type { Brokers } from './cluster/brokers.ts'
 import type { KafkaContext } from './context.ts'
 import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'
 import { FetchService } from './fetch/fetch-service.ts'
 import { GrowthWaiters } from './fetch/growth-waiters.ts'
+import { LossNotice } from './fetch/loss-notice.ts'
 import { OffsetService } from './fetch/offset-service.ts'
 import { PartitionEnds } from './fetch/partition-ends.ts'
 import { PartitionLookup } from './fetch/partition-lookup.ts'
@@ -24,7 +26,11 @@ export interface RecordParts {
   readonly search: TimeSearch
 }
 
-export function composeRecords({ ports, shared, partitions, kv, standing, properties }: KafkaContext, topics: KafkaTopics): RecordParts {
+export function composeRecords(
+  { ports, shared, partitions, kv, standing, properties }: KafkaContext,
+  topics: KafkaTopics,
+  brokers: Brokers,
+): RecordParts {
   const { clock, compression, memory, metrics } = ports
   const { store } = shared
   const produce = new ProduceService({ ports, store, topics, standing, alarms: new AlarmHold([shared.diskAlarm, shared.memoryAlarm]) })
@@ -38,7 +44,8 @@ export function composeRecords({ ports, shared, partitions, kv, standing, proper
   topics.follow((removed) => {
     if (removed.length > 0) waiters.wakeAll()
   })
-  const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters })
+  const losses = new LossNotice(clock, brokers)
+  const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters, losses })
   const search = new TimeSearch({ compression, store, partitions, reader, share })
   const offsets = new OffsetService({ topics, lookup, ends, search })
 

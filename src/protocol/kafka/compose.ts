@@ -38,7 +38,7 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
   const brokers = new LiveBrokers(context)
   const topics = new Topics(context)
   const topicSide = topicSideOf(context, topics, brokers)
-  const records = composeRecords(context, topics)
+  const records = composeRecords(context, topics, brokers)
   const groups = composeGroups(context, topics, brokers, records)
 
   const services: Service[] = [...topicServices(topicSide), ...records.services, ...groups.services]

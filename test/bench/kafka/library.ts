@@ -5,8 +5,8 @@ export interface Target {
   readonly brokers: string[]
   /** Also the name of the group. */
   readonly topic: string
-  /** With the settings that docs/kafka.md advises, instead of the library's own. */
-  readonly isTuned: boolean
+  /** Which clients have the settings that docs/kafka.md advises, instead of the library's own. */
+  readonly tuned: { readonly producers: boolean; readonly consumers: boolean }
 }
 
 export type OnMessage = (partition: number, offset: number, value: string) => void

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A program for `SteadyClients`, with kcat or a library of Node.js: LIBRARY default|tuned, and then what all of them are called with.
+// A program for `SteadyClients`, with kcat or a library of Node.js: LIBRARY none|producers|all (those that are tuned), and then what all of them are called with.
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '#base/error'
@@ -73,7 +73,11 @@ async function readFrom(library: Library, kind: 'stored' | 'sought', from: numbe
 
 async function main(): Promise<void> {
   process.on('SIGTERM', () => process.exit())
-  const library = await load({ brokers: bootstrap.split(','), topic, isTuned: settings === 'tuned' })
+  const library = await load({
+    brokers: bootstrap.split(','),
+    topic,
+    tuned: { producers: settings !== 'none', consumers: settings === 'all' },
+  })
   const join = (): Promise<Close> => library.join(onConsumed, tellRestart)
   const leave = (member: Promise<Close> | undefined): Promise<void> | undefined => member?.then((close) => close()).catch(tellRestart)
   const producing = produce(library)

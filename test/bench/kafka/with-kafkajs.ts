@@ -5,14 +5,8 @@ import type { Close, Library, OnMessage, Target } from './library.ts'
 
 const { CompressionTypes, Kafka, logLevel, Partitioners } = kafkajs
 
-/** The pause between attempts does not grow. A consumer looks for its coordinator only when it restarts, so it gives up early. */
-const TUNED = {
-  client: { retry: { maxRetryTime: 500, retries: 8 } },
-  consumer: { retry: { retries: 1 }, sessionTimeout: 6000, heartbeatInterval: 1000, maxWaitTimeInMs: 500 },
-}
-
-export function withKafkajs({ brokers, topic, isTuned }: Target): Library {
-  const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING, ...(isTuned && TUNED.client) })
+export function withKafkajs({ brokers, topic }: Target): Library {
+  const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING })
   const run = async (consumer: Consumer, onMessage: OnMessage): Promise<Close> => {
     await consumer.connect()
     await consumer.subscribe({ topic, fromBeginning: true })
@@ -33,7 +27,7 @@ export function withKafkajs({ brokers, topic, isTuned }: Target): Library {
       }
     },
     join: (onMessage, onRestart) => {
-      const consumer = kafka.consumer({ groupId: topic, ...(isTuned && TUNED.consumer) })
+      const consumer = kafka.consumer({ groupId: topic })
       consumer.on(consumer.events.CRASH, ({ payload }) => {
         onRestart(payload.error)
         if (!payload.restart) run(consumer, onMessage).catch(onRestart)

@@ -18,10 +18,10 @@ const TUNED = {
 /** With its streams. */
 const closeNow = async (consumer: Consumer): Promise<void> => await consumer.close(true)
 
-export function withPlatformatic({ brokers, topic, isTuned }: Target, protocol: 'classic' | 'consumer'): Library {
+export function withPlatformatic({ brokers, topic, tuned }: Target, protocol: 'classic' | 'consumer'): Library {
   const common = { clientId: topic, bootstrapBrokers: brokers }
-  const ofProtocol = protocol === 'consumer' ? ({ groupProtocol: 'consumer' } as const) : isTuned && TUNED.classic
-  const newMember = (): Consumer => new Consumer({ ...common, groupId: topic, ...(isTuned && TUNED.consumer), ...ofProtocol })
+  const ofProtocol = protocol === 'consumer' ? ({ groupProtocol: 'consumer' } as const) : tuned.consumers && TUNED.classic
+  const newMember = (): Consumer => new Consumer({ ...common, groupId: topic, ...(tuned.consumers && TUNED.consumer), ...ofProtocol })
 
   // Once its coordinator is missing from the list of brokers, a consumer throws where nobody can catch it. Which one it was is not known, so all begin again.
   const onUncaught = new Map<Consumer, (error: Error) => void>()
@@ -65,7 +65,7 @@ export function withPlatformatic({ brokers, topic, isTuned }: Target, protocol: 
   return {
     join,
     sender: async () => {
-      const producer = new Producer({ ...common, idempotent: true, ...(isTuned && TUNED.producer) })
+      const producer = new Producer({ ...common, idempotent: true, ...(tuned.producers && TUNED.producer) })
       return {
         send: async (partition, codec, value) => {
           const messages = [{ topic, partition, value: Buffer.from(value) }]

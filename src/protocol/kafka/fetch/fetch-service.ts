@@ -9,6 +9,7 @@ import type { Call, Caller } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { type FETCH, FETCH_BY_ID_FROM } from './fetch-api.ts'
 import { awaitedLogOf, type GrowthWaiters } from './growth-waiters.ts'
+import type { LossNotice } from './loss-notice.ts'
 import { PartitionFetch, type ReadParts, type ResponseRoom } from './partition-fetch.ts'
 import type { PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'
@@ -24,6 +25,7 @@ export interface FetchParts extends ReadParts {
   readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
   readonly lookup: PartitionLookup
   readonly waiters: GrowthWaiters
+  readonly losses: Pick<LossNotice, 'tells'>
 }
 
 const WAIT_MS_MAX = 60_000
@@ -66,6 +68,7 @@ export class FetchService {
     )
     const all = byTopic.flat()
     const fetches = all.filter((one) => one instanceof PartitionFetch)
+    if (fetches.length > 0 && this.#parts.losses.tells(call)) for (const fetch of fetches) fetch.error = KAFKA_ERROR.notLeaderOrFollower
     const room: ResponseRoom = { takenBytes: 0, bytesMax: 0 }
     try {
       await this.#catchUp(fetches, call.caller)

@@ -29,7 +29,7 @@ export interface GroupParts {
 
 export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers, looks: PartitionLooks): GroupParts {
   const { ports, nodes } = context
-  if (!servesKafka(context)) return { components: [], services: [], directory: new AllGroups(nodes, brokers, undefined) }
+  if (!servesKafka(context)) return { components: [], services: [], directory: new AllGroups(nodes, undefined) }
   const rebalances = ports.metrics.counter(
     'robustmq_kafka_group_rebalances_total',
     'Rebalances of the consumer groups that this node coordinates.',
@@ -40,7 +40,7 @@ export function composeGroups(context: KafkaContext, topics: KafkaTopics, broker
   return {
     components: [coordinator, new GroupMetrics(ports, coordinator, () => new LagSurvey(topics, looks.ends))],
     services: groupServices(side),
-    directory: new AllGroups(nodes, brokers, new OwnGroups(side, looks)),
+    directory: new AllGroups(nodes, new OwnGroups(side, looks)),
   }
 }
 

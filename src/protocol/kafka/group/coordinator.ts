@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The groups that this node coordinates: those for which the live brokers pick it. Takes them up, gives them up, and lets their offsets expire.
+// The groups that this node coordinates: takes them up, gives them up, and lets their offsets expire.
+// A group stays with the node that has claimed it while that node is live. Otherwise it goes to the node that the live brokers pick (D-880).
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
@@ -13,7 +14,7 @@ import type { KafkaContext } from '../context.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import { type GroupHost, HeldGroup } from './held-group.ts'
 import { GROUP_ID_BYTES_MAX } from './store/group-keys.ts'
-import { GroupStore } from './store/group-store.ts'
+import { GroupStore, type StoredClaim } from './store/group-store.ts'
 
 export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kv' | 'standing'> & {
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
@@ -26,6 +27,8 @@ const SWEEP_PAUSE_MS = 5_000
 const EXPIRY_PAUSE_MS = 60_000
 /** A group without members and offsets is still listed for so long. */
 const UNUSED_MS_MAX = 600_000
+/** A group without members that another node is picked for is released after so long without a change. */
+const RELEASED_AFTER_MS = 60_000
 const TAKEN_AT_ONCE = 64
 
 export class Coordinator implements Component {
@@ -36,7 +39,7 @@ export class Coordinator implements Component {
   readonly #store: GroupStore
   readonly #host: GroupHost
   readonly #held = new Map<string, HeldGroup>()
-  /** Groups that are being read or erased. Whoever wants one of them waits for that. */
+  /** Groups that are being read, erased or released. Whoever wants one of them waits for that. */
   readonly #busy = new Map<string, Promise<KafkaError>>()
   /** Said once in the log, and left alone until a client asks for them. */
   readonly #unreadable = new Set<string>()
@@ -98,9 +101,9 @@ export class Coordinator implements Component {
     this.#isRunning = true
     this.#brokers.follow(() => {
       this.#haveBrokersChanged = true
-      this.#giveUpForeign()
+      this.#giveUpIfUnavailable()
     })
-    this.#context.standing?.follow({ fenced: () => {}, cutOff: () => this.#giveUpForeign() })
+    this.#context.standing?.follow({ fenced: () => {}, cutOff: () => this.#giveUpIfUnavailable() })
     this.#topics.follow((removed) => this.#onTopics(removed))
     this.#sweeps.start()
     this.#expiries.start()
@@ -111,14 +114,20 @@ export class Coordinator implements Component {
     this.#isRunning = false
     this.#sweeps.stop()
     this.#expiries.stop()
-    this.#giveUpForeign()
+    this.#giveUpIfUnavailable()
     await Promise.all([...saves, ...this.#busy.values()])
     await this.#store.idle()
   }
 
   /** The group, if this node has it in memory and is its coordinator. */
   held(groupId: string): HeldGroup | undefined {
-    return this.#coordinates(groupId) ? this.#held.get(groupId) : undefined
+    return this.isAvailable ? this.#held.get(groupId) : undefined
+  }
+
+  /** The live node to send the clients of a group to. It may be out of date for a moment: that node then refuses them, and they ask again. */
+  async nodeOf(groupId: string): Promise<number> {
+    const hasChoice = this.#brokers.live.length > 1 && Buffer.byteLength(groupId) <= GROUP_ID_BYTES_MAX
+    return this.#nodeFor(groupId, hasChoice ? await this.#store.claimOf(groupId, 'stale').catch(ignoreFailure) : undefined)
   }
 
   /** Calls `found` with the group, at once if it is in memory, and while this node holds it. `refused` gets groupIdNotFound when there is none. */
@@ -138,7 +147,7 @@ export class Coordinator implements Component {
       const error = await busy
       if (error === KAFKA_ERROR.notCoordinator) return error
     }
-    if (!this.#coordinates(groupId)) return KAFKA_ERROR.notCoordinator
+    if (!this.isAvailable) return KAFKA_ERROR.notCoordinator
     return this.#held.has(groupId) ? KAFKA_ERROR.none : await this.#occupy(groupId, this.#load(groupId, access))
   }
 
@@ -146,9 +155,9 @@ export class Coordinator implements Component {
   async takeUpAll(consistency: 'linearizable' | 'stale' = 'linearizable'): Promise<boolean> {
     const claims = this.isAvailable ? await this.#store.claims(consistency).catch(ignoreFailure) : undefined
     if (claims === undefined) return false
-    // Another node has had the group for a moment, without this one noticing.
-    for (const group of this.#held.values()) if ((claims.get(group.id) ?? 0) > group.claimRevision) this.#giveUp(group)
-    const missing = [...claims.keys()].filter((id) => !this.#held.has(id) && !this.#unreadable.has(id) && this.#coordinates(id))
+    // Another node has taken the group up, without this one noticing.
+    for (const group of this.#held.values()) if ((claims.get(group.id)?.revision ?? 0) > group.claimRevision) this.#giveUp(group)
+    const missing = [...claims.keys()].filter((id) => !this.#held.has(id) && !this.#unreadable.has(id) && this.#isOwn(id, claims.get(id)))
     while (missing.length > 0) {
       const errors = await Promise.all(missing.splice(0, TAKEN_AT_ONCE).map((id) => this.takeUp(id, 'find')))
       if (errors.includes(KAFKA_ERROR.notCoordinator)) return false
@@ -166,8 +175,12 @@ export class Coordinator implements Component {
     )
   }
 
-  #coordinates(groupId: string): boolean {
-    return this.isAvailable && this.#brokers.pick(groupId) === this.#brokers.self
+  #nodeFor(groupId: string, claim: StoredClaim | undefined): number {
+    return claim?.node !== undefined && this.#brokers.live.includes(claim.node) ? claim.node : this.#brokers.pick(groupId)
+  }
+
+  #isOwn(groupId: string, claim: StoredClaim | undefined): boolean {
+    return this.isAvailable && this.#nodeFor(groupId, claim) === this.#brokers.self
   }
 
   #occupy(groupId: string, work: Promise<KafkaError>): Promise<KafkaError> {
@@ -179,10 +192,13 @@ export class Coordinator implements Component {
   async #load(groupId: string, access: Access): Promise<KafkaError> {
     const isFull = this.#held.size + this.#busy.size >= this.settings.groupsMax
     try {
+      const claim = await this.#store.claimOf(groupId, 'linearizable')
+      if (!this.#isOwn(groupId, claim)) return KAFKA_ERROR.notCoordinator
+      if (claim === undefined && access === 'find') return KAFKA_ERROR.groupIdNotFound
+      if (claim === undefined && isFull) return KAFKA_ERROR.policyViolation
       // A coordinator that lags behind the last one would take partitions of new topics away from the members.
-      const [taken] = await Promise.all([this.#store.take(groupId, access === 'create' && !isFull), this.#topics.upToDate()])
-      if (taken === undefined) return access === 'create' ? KAFKA_ERROR.policyViolation : KAFKA_ERROR.groupIdNotFound
-      if (!this.#coordinates(groupId)) return KAFKA_ERROR.notCoordinator
+      const [taken] = await Promise.all([this.#store.take(groupId, claim), this.#topics.upToDate()])
+      if (!this.isAvailable) return KAFKA_ERROR.notCoordinator
       this.#held.set(groupId, new HeldGroup(this.#host, groupId, taken))
       return KAFKA_ERROR.none
     } catch (error) {
@@ -201,8 +217,16 @@ export class Coordinator implements Component {
     group.giveUp()
   }
 
-  #giveUpForeign(): void {
-    for (const group of this.#held.values()) if (!this.#coordinates(group.id)) this.#giveUp(group)
+  #giveUpIfUnavailable(): void {
+    if (!this.isAvailable) for (const group of this.#held.values()) this.#giveUp(group)
+  }
+
+  #release(group: HeldGroup): void {
+    this.#giveUp(group)
+    void this.#occupy(
+      group.id,
+      group.release().then(() => KAFKA_ERROR.notCoordinator),
+    )
   }
 
   #fail(group: HeldGroup, error: PlatformError): void {
@@ -219,7 +243,7 @@ export class Coordinator implements Component {
   async #sweep(): Promise<void> {
     const isSettled = !this.#haveBrokersChanged
     this.#haveBrokersChanged = false
-    this.#giveUpForeign()
+    this.#giveUpIfUnavailable()
     if (isSettled) await this.takeUpAll('stale')
   }
 
@@ -237,7 +261,9 @@ export class Coordinator implements Component {
     const { members, offsets } = group
     const nowMs = this.#context.ports.clock.realtime()
     const beforeMs = nowMs - this.settings.offsetsRetention
-    if (members.size === 0 && offsets.topics.size === 0 && nowMs - group.usedAtMs >= UNUSED_MS_MAX) void this.delete(group)
+    const unusedMs = members.size === 0 ? nowMs - group.usedAtMs : 0
+    if (offsets.topics.size === 0 && unusedMs >= UNUSED_MS_MAX) void this.delete(group)
+    else if (unusedMs >= RELEASED_AFTER_MS && this.#brokers.pick(group.id) !== this.#brokers.self) this.#release(group)
     const old = [...offsets.topics].filter(([, partitions]) =>
       [...partitions.values()].some(({ committedAtMs }) => committedAtMs < beforeMs),
     )

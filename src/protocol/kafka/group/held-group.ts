@@ -126,6 +126,11 @@ export class HeldGroup {
     return (await this.#saved) && (await this.#attempt(() => this.#record.erase()))
   }
 
+  /** Leaves the stored group, which was given up just before, to another node. */
+  async release(): Promise<boolean> {
+    return (await this.#saved) && (await this.#attempt(() => this.#record.release()))
+  }
+
   /** Writes that were asked for are still tried. */
   giveUp(): void {
     this.#isGivenUp = true

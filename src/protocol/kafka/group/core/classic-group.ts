@@ -24,6 +24,7 @@ import {
 } from './classic-member.ts'
 import { CONSUMER_PROTOCOL_TYPE, decodeSubscription } from './consumer-protocol.ts'
 import { type GroupLimits, type GroupState, MEMBER_BYTES, type Membership, type Sender } from './membership.ts'
+import { hurryPredecessor } from './predecessor.ts'
 
 export interface JoinRules extends GroupLimits {
   /** A group that was empty waits so long after each new member for another one. */
@@ -44,8 +45,8 @@ export interface ClassicSnapshot {
 const NEVER = Number.POSITIVE_INFINITY
 /** An id that was handed out, with its place in the table. */
 const PROMISED_BYTES = 2 * MEMBER_BYTES
-/** Two of the usual heartbeats, and the shortest session that Kafka allows. */
-const SUCCEEDED_SESSION_MS = 6_000
+/** For so long after a group was taken up, a leader that joins again may do so only because it has lost its coordinator. */
+const TAKEOVER_MS = 30_000
 
 export class ClassicGroup implements Membership {
   readonly type = 'classic'
@@ -65,6 +66,9 @@ export class ClassicGroup implements Membership {
   #phaseEndsMs = NEVER
   /** Set while a group that was empty waits for further members. */
   #gathersUntilMs: number | undefined
+  #takeoverEndsMs = Number.NEGATIVE_INFINITY
+  /** The generation in which the leader has joined again without a rebalance. */
+  #rejoinedGeneration: number | undefined
 
   constructor(generation = 0) {
     this.generation = generation
@@ -78,6 +82,7 @@ export class ClassicGroup implements Membership {
     group.state = snapshot.state
     group.protocolName = snapshot.protocolName
     group.#leader = snapshot.leader
+    if (snapshot.state === 'Stable') group.#takeoverEndsMs = nowMs + TAKEOVER_MS
     const owesSync = snapshot.state === 'CompletingRebalance'
     for (const { id, offer, assignment } of snapshot.members)
       group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync, missedSinceMs: nowMs })
@@ -138,7 +143,8 @@ export class ClassicGroup implements Membership {
     refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
     member.owesSync = false
     member.syncing = reply
-    if (this.state === 'Stable') this.#answerSync(member, nowMs)
+    if (this.state === 'Stable' && this.#assignsAnew(sync)) this.#prepare(nowMs)
+    else if (this.state === 'Stable') this.#answerSync(member, nowMs)
     else if (member.id === this.#leader) this.#assign(sync, nowMs)
   }
 
@@ -244,7 +250,8 @@ export class ClassicGroup implements Membership {
     this.#promised.delete(memberId)
     const gathers = this.state === 'Empty' || this.#gathersUntilMs !== undefined
     this.protocolType = join.protocolType
-    this.#hurryPredecessor(offer)
+    const silent = this.members.filter((member) => !isWaiting(member))
+    this.#wakeAt(hurryPredecessor(silent, (member) => member.offer, offer))
     this.#add({ ...classicMember(memberId === '' ? freshId : memberId, offer, nowMs), joining: reply })
     this.#prepare(nowMs)
     if (!gathers) return
@@ -253,31 +260,14 @@ export class ClassicGroup implements Membership {
   }
 
   /**
-   * Some clients start over without their id when the coordinator dies, and their former self would hold the rebalance up for a whole session. A member of the
-   * same client and host that has not found this coordinator gets a short one (D-846).
+   * A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. After a change of coordinator it
+   * may only be looking for the new one: then its assignment decides whether the others have to join too (D-881).
    */
-  #hurryPredecessor({ clientId, host }: MemberOffer): void {
-    for (const member of this.#members.values()) {
-      const { offer, missedSinceMs } = member
-      if (
-        missedSinceMs === undefined ||
-        isWaiting(member) ||
-        offer.instanceId !== null ||
-        offer.clientId !== clientId ||
-        offer.host !== host
-      )
-        continue
-      member.expiresMs = Math.min(member.expiresMs, missedSinceMs + SUCCEEDED_SESSION_MS)
-      member.missedSinceMs = undefined
-      this.#wakeAt(member.expiresMs)
-      return
-    }
-  }
-
-  /** A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. */
   #rejoin(member: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
-    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && member.id !== this.#leader)
+    const isLeader = member.id === this.#leader
+    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && (!isLeader || nowMs < this.#takeoverEndsMs))
     if (isAnswered && offersSameProtocols(member.offer, join.offer)) {
+      if (isLeader && this.state === 'Stable') this.#rejoinedGeneration = this.generation
       this.#renew(member, nowMs)
       reply(this.#joinAnswer(member))
       return
@@ -311,6 +301,7 @@ export class ClassicGroup implements Membership {
   #prepare(nowMs: number): void {
     if (this.state === 'PreparingRebalance') return
     this.state = 'PreparingRebalance'
+    this.#takeoverEndsMs = Number.NEGATIVE_INFINITY
     for (const member of this.#members.values()) {
       if (member.syncing === undefined) continue
       refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
@@ -354,6 +345,13 @@ export class ClassicGroup implements Membership {
     this.state = 'Stable'
     this.changes++
     for (const member of this.#members.values()) if (member.syncing !== undefined) this.#answerSync(member, nowMs)
+  }
+
+  /** Whether a leader that has joined again without a rebalance wants another assignment than the one in force. */
+  #assignsAnew({ memberId, assignments }: Sync): boolean {
+    if (memberId !== this.#leader || this.#rejoinedGeneration !== this.generation) return false
+    const wanted = new Map(assignments.map((one) => [one.memberId, one.assignment]))
+    return this.members.some(({ id, assignment }) => !assignment.equals(wanted.get(id) ?? NO_BYTES))
   }
 
   #answerSync(member: ClassicMember, nowMs: number): void {

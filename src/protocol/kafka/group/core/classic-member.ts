@@ -2,6 +2,7 @@
 // A member of a classic group, what it asks and is answered, and how the members agree on a protocol.
 import type { KafkaError } from '../../codec/kafka-error.ts'
 import { MEMBER_BYTES, type Sender } from './membership.ts'
+import type { StoredMember } from './predecessor.ts'
 
 export const NO_BYTES = Buffer.alloc(0)
 
@@ -54,7 +55,7 @@ export interface SyncAnswer {
   readonly assignment: Buffer
 }
 
-export interface ClassicMember {
+export interface ClassicMember extends StoredMember {
   readonly id: string
   offer: MemberOffer
   assignment: Buffer
@@ -64,8 +65,6 @@ export interface ClassicMember {
   owesSync: boolean
   /** Does not count while a request of the member waits. */
   expiresMs: number
-  /** Set while a member that was stored has not been heard by this coordinator: when the group was taken up. */
-  missedSinceMs: number | undefined
   joining: ((answer: JoinAnswer) => void) | undefined
   syncing: ((answer: SyncAnswer) => void) | undefined
 }

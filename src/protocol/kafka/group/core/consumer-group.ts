@@ -25,12 +25,13 @@ import {
 import { CONSUMER_PROTOCOL_TYPE } from './consumer-protocol.ts'
 import type { GroupState, Membership, Sender } from './membership.ts'
 import { isSameSet, NO_PARTITIONS, type PartitionSet, without } from './partition-set.ts'
+import { hurryPredecessor, type StoredMember } from './predecessor.ts'
 
 /** What the next coordinator needs to go on. */
 export interface ConsumerSnapshot {
   readonly type: 'consumer'
   readonly generation: number
-  readonly members: readonly Omit<ConsumerMember, 'expiresMs' | 'revokesUntilMs'>[]
+  readonly members: readonly Omit<ConsumerMember, keyof StoredMember | 'revokesUntilMs'>[]
   readonly matches: readonly Omit<Matches, 'version'>[]
   /** Of the subscribed topics by their ids, when the targets were made. */
   readonly partitionCounts: readonly (readonly [string, number])[]
@@ -69,7 +70,7 @@ export class ConsumerGroup implements Membership {
     const group = new ConsumerGroup(catalogue, snapshot.generation)
     for (const stored of snapshot.members) {
       const revokesUntilMs = nowMs + Math.max(sessionTimeoutMs, stored.profile.rebalanceTimeoutMs)
-      group.#add({ ...stored, expiresMs: nowMs + sessionTimeoutMs, revokesUntilMs })
+      group.#add({ ...stored, expiresMs: nowMs + sessionTimeoutMs, missedSinceMs: nowMs, revokesUntilMs })
       group.dueMs = nowMs + sessionTimeoutMs
     }
     for (const matches of snapshot.matches) group.#matches.set(matches.regex, { ...matches, version: NO_VERSION })
@@ -126,8 +127,14 @@ export class ConsumerGroup implements Membership {
     const growth = this.#growthBy(profile, known?.profile, heartbeat.matched)
     if (growth > 0 && this.bytes + growth > rules.bytesMax) return withoutAssignment(KAFKA_ERROR.groupMaxSizeReached, 0)
     const isSubscribedAnew = known === undefined || !subscribesAlike(known.profile, profile)
+    if (known === undefined)
+      this.dueMs = Math.min(
+        this.dueMs,
+        hurryPredecessor([...this.#members.values()], (other) => other.profile, profile),
+      )
     const member = known === undefined || isJoining ? this.#admit(memberId, profile, known) : this.#update(known, profile)
     member.expiresMs = nowMs + rules.sessionTimeoutMs
+    member.missedSinceMs = undefined
     const matchesOthers = heartbeat.matched !== undefined && this.#takeMatches(heartbeat.matched)
     if (isSubscribedAnew) this.changes++
     if (isSubscribedAnew || matchesOthers || this.#haveTopicsChanged()) this.#retarget()

@@ -3,6 +3,7 @@
 import type { KafkaError } from '../../codec/kafka-error.ts'
 import { type GroupLimits, MEMBER_BYTES } from './membership.ts'
 import { NO_PARTITIONS, type PartitionSet } from './partition-set.ts'
+import type { StoredMember } from './predecessor.ts'
 
 /** Epochs with a meaning of their own. A static member that is away comes back, and its partitions wait for it. */
 export const EPOCH = Object.freeze({ joining: 0, leaving: -1, away: -2 })
@@ -19,7 +20,7 @@ export interface MemberProfile {
   readonly assignor: string | null
 }
 
-export interface ConsumerMember {
+export interface ConsumerMember extends StoredMember {
   readonly id: string
   profile: MemberProfile
   epoch: number
@@ -33,7 +34,6 @@ export interface ConsumerMember {
   revoking: PartitionSet
   /** What it is to have in the epoch of the group. */
   target: PartitionSet
-  expiresMs: number
   /** Counts while `revoking` is not empty. */
   revokesUntilMs: number
 }
@@ -85,6 +85,7 @@ export const consumerMember = (id: string, profile: MemberProfile): ConsumerMemb
   revoking: NO_PARTITIONS,
   target: NO_PARTITIONS,
   expiresMs: 0,
+  missedSinceMs: undefined,
   revokesUntilMs: 0,
 })
 

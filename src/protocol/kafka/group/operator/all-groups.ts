@@ -2,7 +2,6 @@
 // The groups of all nodes: a list is merged from the pages of the nodes, and a question about one group goes to its coordinator.
 import { compareKeys, mergePages, type PageOrder } from '#broker'
 import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
-import type { Brokers } from '../../cluster/brokers.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, OffsetReset } from '../group-directory.ts'
 import { failureOf, type OwnGroups, type OwnPage } from './own-groups.ts'
@@ -23,12 +22,12 @@ const ORDER: PageOrder<GroupSummary, string> = { placeOf: ({ name }) => name, co
 export class AllGroups implements GroupDirectory {
   readonly #nodes: PartOfNodes<Questions>
   /** Undefined on a node that serves no Kafka clients: it may not know who does. */
-  readonly #brokers: Brokers | undefined
+  readonly #own: OwnGroups | undefined
 
-  constructor(nodes: EveryNode, brokers: Brokers, own: OwnGroups | undefined) {
-    this.#brokers = own && brokers
+  constructor(nodes: EveryNode, own: OwnGroups | undefined) {
+    this.#own = own
     this.#nodes = nodes.share<Questions>('kafkaGroups', {
-      coordinator: async (name) => this.#brokers?.pick(name),
+      coordinator: async (name) => await own?.coordinatorOf(name),
       page: async (after, limit, topic) => await own?.page(after, limit, topic),
       describe: async (name) => await own?.describe(name),
       resetOffsets: async (name, reset) => await own?.resetOffsets(name, reset),
@@ -57,7 +56,7 @@ export class AllGroups implements GroupDirectory {
   }
 
   async #coordinatorOf(name: string): Promise<number> {
-    if (this.#brokers !== undefined) return this.#brokers.pick(name)
+    if (this.#own !== undefined) return await this.#own.coordinatorOf(name)
     const { answers } = await this.#nodes.all('coordinator', [name])
     return found(name, answers.find(({ value }) => value !== undefined)?.value)
   }

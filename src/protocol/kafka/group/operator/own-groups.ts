@@ -34,6 +34,10 @@ export class OwnGroups {
     this.#share = new LoopShare(side.ports.clock)
   }
 
+  coordinatorOf(name: string): Promise<number> {
+    return this.#side.coordinator.nodeOf(name)
+  }
+
   async page(after: string | undefined, limit: number, topic: string | undefined): Promise<OwnPage> {
     const { coordinator, topics } = this.#side
     const isWhole = await coordinator.takeUpAll()

@@ -4,6 +4,7 @@ import type { ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { FIND_COORDINATOR } from '../message/member-messages.ts'
+import { forEachGroup } from './each-group.ts'
 import type { GroupSide } from './group-side.ts'
 
 type Found = NonNullable<ResponseOf<typeof FIND_COORDINATOR>['coordinators']>[number]
@@ -12,11 +13,13 @@ const KEY_TYPE = Object.freeze({ group: 0, transaction: 1 })
 const NO_TRANSACTIONS = 'transactions are not supported yet; produce without transactional.id'
 
 export const findCoordinatorService = (side: GroupSide): Service =>
-  serve(FIND_COORDINATOR, ({ key, keyType, keys }, { caller, version }) =>
-    version < 4 ? find(side, caller, keyType, key) : { coordinators: keys.map((each) => find(side, caller, keyType, each)) },
+  serve(FIND_COORDINATOR, async ({ key, keyType, keys }, { caller, version }) =>
+    version < 4
+      ? await find(side, caller, keyType, key)
+      : { coordinators: await forEachGroup(side, keys, (each) => find(side, caller, keyType, each)) },
   )
 
-function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType: number, key: string): Found {
+async function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType: number, key: string): Promise<Found> {
   const refusal = (error: KafkaError, message: string): Found => ({ key, nodeId: -1, host: '', port: -1, error, message })
   if (keyType === KEY_TYPE.transaction) {
     caller.refused(`a Kafka producer was refused: ${NO_TRANSACTIONS}`, { transactionalId: key })
@@ -25,8 +28,8 @@ function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType: numb
   }
   if (keyType !== KEY_TYPE.group) return refusal(KAFKA_ERROR.invalidRequest, `there are no coordinators of type ${keyType}`)
   if (!caller.rights.mayUseGroup(key)) return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the access rules do not allow this group')
-  const node = brokers.pick(key)
-  const address = coordinator.isAvailable ? brokers.addressesFor(caller).find(({ nodeId }) => nodeId === node) : undefined
+  const node = coordinator.isAvailable ? await coordinator.nodeOf(key) : undefined
+  const address = brokers.addressesFor(caller).find(({ nodeId }) => nodeId === node)
   if (address === undefined) return refusal(KAFKA_ERROR.coordinatorNotAvailable, 'this node does not reach the rest of the cluster')
   return { key, ...address, error: KAFKA_ERROR.none, message: null }
 }

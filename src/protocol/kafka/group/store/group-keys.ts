@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where groups are in the key-value store of the metadata.
 //
-//   claim   := 'kafka/group-claim/' group id                           its revision fences the writes of former coordinators
+//   claim   := 'kafka/group-claim/' group id                           names the coordinator, in JSON; its revision fences the writes of former ones
 //   state   := 'kafka/group/' length u16 | group id | one of
 //                'h'                                                   head of the members
 //                'm' slot u8 | index u16                               what does not fit into the head

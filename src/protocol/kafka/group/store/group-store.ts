@@ -29,12 +29,21 @@ export interface TakenGroup {
   readonly blocks: readonly OffsetBlock[]
 }
 
+export interface StoredClaim {
+  readonly revision: KvRevision
+  /** Undefined when the last coordinator has released the group. */
+  readonly node: number | undefined
+}
+
+type Consistency = 'linearizable' | 'stale'
+
 /** The name of a key of the group, and its new value; undefined to delete it. */
 type Change = readonly [string, Buffer | undefined]
 
 const CHUNK_BYTES = 128 * 1024
 /** A client that waits longer for a coordinator is better off looking for another. */
 const READ: KvReadOptions = { deadlineMs: 5_000 }
+const RELEASED = Buffer.from('{}')
 
 /** Every method rejects as the calls of a KvClient do, and with fenced when another node has claimed the group. */
 export class GroupStore {
@@ -48,23 +57,27 @@ export class GroupStore {
     this.#claimValue = Buffer.from(JSON.stringify({ node }))
   }
 
-  /** The revision of the claim of every group. */
-  async claims(consistency: 'linearizable' | 'stale'): Promise<ReadonlyMap<string, KvRevision>> {
-    const items = await this.#readAll({ ...allClaims(), keysOnly: true }, { ...READ, consistency })
-    return new Map(items.map(({ key, modRevision }) => [groupOfClaim(key), modRevision]))
+  /** Of every group. */
+  async claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
+    const items = await this.#readAll(allClaims(), { ...READ, consistency })
+    return new Map(items.map((item) => [groupOfClaim(item.key), claimIn(item)]))
   }
 
-  /** Undefined when there is no such group and none is to be created. The state is read after the claim, when no former coordinator can change it any more. */
-  async take(groupId: string, creates: boolean): Promise<TakenGroup | undefined> {
+  /** Undefined when there is no such group. */
+  async claimOf(groupId: string, consistency: Consistency): Promise<StoredClaim | undefined> {
+    const { item } = await this.#kv.get(claimKey(groupId), { ...READ, consistency })
+    return item && claimIn(item)
+  }
+
+  /** Replaces the claim `former`, or creates the group. The state is read after the claim is written, when no former coordinator can change it any more. */
+  async take(groupId: string, former: StoredClaim | undefined): Promise<TakenGroup> {
     const claim = claimKey(groupId)
-    const { item } = await this.#kv.get(claim, READ)
-    if (item === undefined && !creates) return undefined
     const actions = [{ kind: 'put', key: claim, value: this.#claimValue }] as const
     const bytes = 2 * claim.length + this.#claimValue.length
-    const revision = await this.#writes.write({ claim, revision: item?.modRevision ?? 0, actions, bytes })
+    const revision = await this.#writes.write({ claim, revision: former?.revision ?? 0, actions, bytes })
     if (revision === undefined) throw fenced()
     const prefix = statePrefix(groupId)
-    const items = item === undefined ? [] : await this.#readAll(spanOf(prefix), READ)
+    const items = former === undefined ? [] : await this.#readAll(spanOf(prefix), READ)
     const values = new Map(items.map(({ key, value }) => [key.toString('hex', prefix.length), value]))
     const record = new GroupRecord(this.#kv, this.#writes, { claim, prefix, revision }, values)
     // Pages that were read while another node wrote would not fit together.
@@ -142,6 +155,12 @@ export class GroupRecord {
     await this.#guarded([{ kind: 'delete', key: this.#claim.claim }], 2 * this.#claim.claim.length)
   }
 
+  /** Takes this node out of the claim. Nothing can be written after that. */
+  async release(): Promise<void> {
+    const { claim } = this.#claim
+    await this.#guarded([{ kind: 'put', key: claim, value: RELEASED }], 2 * claim.length + RELEASED.length)
+  }
+
   /** Chunks go to the slot that the head does not name. Then the head names it, and all other chunks go. */
   #memberChanges(bytes: Buffer): readonly Change[] {
     const slot = 1 - this.#slot
@@ -180,6 +199,11 @@ export class GroupRecord {
     if ((await this.#writes.write({ claim, revision, actions, bytes })) === undefined) throw fenced()
   }
 }
+
+const claimIn = ({ modRevision, value }: KvItem): StoredClaim => ({
+  revision: modRevision,
+  node: (JSON.parse(value.toString()) as { readonly node?: number }).node,
+})
 
 function membersOf(values: ReadonlyMap<string, Buffer>): StoredMembers | undefined {
   const head = values.get(HEAD_NAME)

@@ -9,6 +9,7 @@ import { NO_UUID } from '../../../../../src/protocol/kafka/codec/field.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { FetchService } from '../../../../../src/protocol/kafka/fetch/fetch-service.ts'
 import { GrowthWaiters } from '../../../../../src/protocol/kafka/fetch/growth-waiters.ts'
+import { LossNotice } from '../../../../../src/protocol/kafka/fetch/loss-notice.ts'
 import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition-ends.ts'
 import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
@@ -29,20 +30,22 @@ function rig(filter?: string) {
   const node = { hasMetadata: true, catchUp: async (): Promise<void> => {} }
   const topics = { ...logs, upToDate: async () => {} }
   const waiters = new GrowthWaiters(logs, logs)
+  const brokers = { live: [1, 2], changed: (): void => {}, follow: (changed: () => void) => void Object.assign(brokers, { changed }) }
   const service = new FetchService({
     ...{ clock, metrics, memory: {}, topics, waiters },
     ends: new PartitionEnds(logs, { catchUp: () => node.catchUp(), endOfMatching: async (log) => logs.extent(log).end }, topics),
     reader: new PartitionReader(clock, logs, new ViewBatches(PROPERTIES)),
     share: new LoopShare(clock),
+    losses: new LossNotice(clock, brokers),
     lookup: new PartitionLookup(topics, node),
   })
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
-  const begin = (offsets: readonly number[], { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30 } = {}) => {
+  const begin = (offsets: readonly number[], { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12 } = {}) => {
     const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
     const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
     const plain = { replica: -1, isolation: 0, session: 0, sessionEpoch: -1, forgotten: [], rack: '' }
     const request = { ...plain, waitMsMax: WAIT_MS, bytesMin, bytesMax, topics: [{ name: 'orders', id: NO_UUID, partitions }] }
-    const answer = service.answer(request, caller.call(12)).then(({ topics }) => topics[0]?.partitions ?? [])
+    const answer = service.answer(request, caller.call(version)).then(({ topics }) => topics[0]?.partitions ?? [])
     return async () => {
       await settled(clock)
       return await Promise.race([answer, undefined])
@@ -58,7 +61,7 @@ function rig(filter?: string) {
     logs.add(0, builder.build(), 77)
   }
   const waiting = (): number => metrics.value('robustmq_kafka_fetches_waiting')
-  return { clock, logs, caller, node, waiters, begin, produce, publish, waiting }
+  return { clock, logs, caller, node, brokers, waiters, begin, produce, publish, waiting }
 }
 
 type Partitions = Awaited<ReturnType<ReturnType<ReturnType<typeof rig>['begin']>>>
@@ -73,6 +76,20 @@ test('a consumer gets whole batches with their offsets, and the bytes in the log
   const partitions = await begin([3])()
   assert.deepEqual(offsetsOf(partitions), [[2, 3, 4, 5, 6, 7, 8, 9]])
   assert.deepEqual([partitions?.[0]?.highWatermark, partitions?.[0]?.lastStableOffset, stored()], [10, 10, before])
+})
+
+test('a fetch in the version of kafkajs is told once that leaders have moved, after a broker was lost', async () => {
+  const { clock, brokers, begin, produce } = rig()
+  produce(0, 'a')
+  const errorAt = async (version: number) => errorsOf(await begin([0], { version })())?.[0]
+  const change = (...live: number[]): void => Object.assign(brokers, { live }).changed()
+  change(1, 2, 3)
+  assert.equal(await errorAt(11), 0)
+  change(1, 3)
+  assert.deepEqual([await errorAt(12), await errorAt(11), await errorAt(11)], [0, KAFKA_ERROR.notLeaderOrFollower, 0])
+  change(1)
+  clock.pass(15_000)
+  assert.equal(await errorAt(11), 0)
 })
 
 test('a fetch waits until it has min_bytes, also from partitions that have no log yet', async () => {

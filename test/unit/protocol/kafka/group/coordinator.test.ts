@@ -62,6 +62,9 @@ async function member(node: GroupNode, assignment = encodeAssignment([{ name: 't
 const listed = async (node: GroupNode): Promise<string> =>
   (await node.call(LIST_GROUPS, {})).groups.map(({ groupId, state }) => `${groupId} ${state}`).join()
 
+const coordinatorAt = async (node: GroupNode): Promise<number | undefined> =>
+  (await node.call(FIND_COORDINATOR, { keys: ['g'] })).coordinators[0]?.nodeId
+
 /** The store of the world, whose transactions go through `transaction`. */
 function tapped({ meta }: GroupWorld, transaction: KvClient['transaction']): KvClient {
   const { kv } = meta.service
@@ -111,17 +114,38 @@ describe('a coordinator that follows another', () => {
     const one = await world.node(1)
     await member(one)
     const waiting = one.send(JOIN_GROUP, JOIN, 3)
-    one.pick(2)
+    assert.equal(await committed(await world.node(2)), -1)
+    one.sees(1, 2)
+    await world.pass(10_000)
+    await world.pass(5000)
     assert.equal((await world.settle(waiting)).error, KAFKA_ERROR.notCoordinator)
-    assert.equal((await one.call(FIND_COORDINATOR, { keys: ['g'] })).coordinators[0]?.nodeId, 2)
+    assert.equal(await coordinatorAt(one), 2)
     assert.equal(await listed(one), '')
+  })
+
+  it('keeps a group when the former one is back, and hands it back once it has had no members for a minute', async () => {
+    const world = await GroupWorld.create()
+    const [one, two] = [await world.node(1), await world.node(2)]
+    const sender = await member(two)
+    await commit(two, 5, sender)
+    for (const node of [one, two]) node.sees(1, 2)
+    for (let seconds = 0; seconds < 180; seconds += 20) {
+      await world.pass(20_000)
+      assert.equal((await one.call(HEARTBEAT, sender)).error, KAFKA_ERROR.notCoordinator)
+      assert.equal((await two.call(HEARTBEAT, sender)).error, 0)
+    }
+    assert.deepEqual([await coordinatorAt(one), await coordinatorAt(two)], [2, 2])
+    await two.call(LEAVE_GROUP, sender, 0)
+    for (const _minute of [1, 2]) await world.pass(60_000)
+    assert.deepEqual([await coordinatorAt(one), await coordinatorAt(two)], [1, 1])
+    assert.deepEqual([await committed(two), await committed(one)], ['error 16', 5])
   })
 
   it('ends the sessions of members that never come', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     await member(one)
-    one.pick(2)
+    await world.settle(one.side.coordinator.stop())
     const two = await world.node(2)
     await world.pass(5000)
     await world.pass(JOIN.sessionTimeoutMs)

@@ -102,11 +102,13 @@ export class GroupNode {
   readonly #services: readonly Service[]
   readonly #followers: (() => void)[] = []
   readonly #caller: Caller
+  readonly #live: number[]
   #picked: number
 
   constructor(world: GroupWorld, self: number, settings: readonly string[], kv: KvClient) {
     this.#world = world
     this.#picked = self
+    this.#live = [self]
     const loaded = loadConfig({ settings: ['kafka.initial_rebalance_delay=0s', ...settings] })
     assert.ok(loaded.kind === 'loaded')
     const logger = { log: () => {}, scope: () => logger }
@@ -120,8 +122,8 @@ export class GroupNode {
     const brokers: Brokers = {
       self,
       clusterId: 'c',
-      live: [self],
-      addressesFor: () => [{ nodeId: this.#picked, host: 'h', port: 1 }],
+      live: this.#live,
+      addressesFor: () => this.#live.map((nodeId) => ({ nodeId, host: 'h', port: 1 })),
       pick: () => this.#picked,
       follow: (changed) => void this.#followers.push(changed),
     }
@@ -136,8 +138,10 @@ export class GroupNode {
     this.#caller = { ...connection, rights, whenClosed: () => () => {}, close: () => {}, refused: () => {} }
   }
 
-  pick(node: number): void {
-    this.#picked = node
+  /** The live nodes, of which the first is picked for all groups. */
+  sees(picked: number, ...others: readonly number[]): void {
+    this.#picked = picked
+    this.#live.splice(0, this.#live.length, picked, ...others)
     for (const follower of this.#followers) follower()
   }
 

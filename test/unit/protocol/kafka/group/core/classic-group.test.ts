@@ -49,9 +49,9 @@ class Story {
   }
 
   /** The leader gives each member its own name. */
-  sync(memberId: string): Pending<SyncAnswer> {
+  sync(memberId: string, suffix = ''): Pending<SyncAnswer> {
     const request = pending<SyncAnswer>()
-    const assignments = this.group.members.map(({ id }) => ({ memberId: id, assignment: Buffer.from(id) }))
+    const assignments = this.group.members.map(({ id }) => ({ memberId: id, assignment: Buffer.from(id + suffix) }))
     const sender = { memberId, instanceId: null, generation: this.group.generation }
     this.group.sync({ ...sender, protocolType: null, protocolName: null, assignments }, this.rules, this.nowMs, request.reply)
     return request
@@ -216,10 +216,23 @@ describe('a classic group', () => {
     const story = stable({ a: { clientId: 'other' } })
     story.group = ClassicGroup.restore(story.group.snapshot(), story.nowMs)
     story.enter('b2')
-    story.pass(5000)
+    story.pass(3000)
     assert.equal(story.ids, 'a,b,b2')
     story.pass(1000)
     assert.equal(story.ids, 'a,b2')
+  })
+
+  it('rebalances for a leader that joins again at the next coordinator only if it assigns otherwise', () => {
+    const story = stable()
+    story.group = ClassicGroup.restore(story.group.snapshot(), story.nowMs)
+    const { answer } = story.rejoin('a')
+    assert.deepEqual([answer?.generation, answer?.members.length], [2, 2])
+    assert.deepEqual([String(story.sync('a').answer?.assignment), story.heartbeat('b')], ['a', KAFKA_ERROR.none])
+    story.rejoin('a')
+    assert.equal(story.sync('a', ' and more').answer?.error, KAFKA_ERROR.rebalanceInProgress)
+    assert.equal(story.heartbeat('b'), KAFKA_ERROR.rebalanceInProgress)
+    story.rejoin('a')
+    assert.equal(story.rejoin('b').answer?.generation, 3)
   })
 
   it('goes on with a rebalance at the next coordinator, without waiting for a member that has left', () => {

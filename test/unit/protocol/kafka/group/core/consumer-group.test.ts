@@ -67,6 +67,16 @@ function growing(): { world: World; all: PartitionSet } {
 }
 
 describe('a group of the consumer protocol', () => {
+  it('soon removes a member that has not found the next coordinator, when its client joins as a new one', () => {
+    const { world } = growing()
+    world.changeCoordinator(encodeMembers({ snapshot: world.group.snapshot(), emptySinceMs: 0 }))
+    world.heartbeat('b', 2)
+    world.heartbeat('elsewhere', 0, { host: '/other' })
+    assert.deepEqual(world.pass(3000), [])
+    for (const successor of ['a2', 'b2']) world.heartbeat(successor, 0)
+    assert.deepEqual([world.pass(1000), world.pass(30_000)], [['a'], []])
+  })
+
   it('hands a partition on only after its owner has confirmed that it has given it up', () => {
     const { world, all } = growing()
     const commit = (generation: number): number => world.group.checkCommit({ memberId: 'a', instanceId: null, generation })

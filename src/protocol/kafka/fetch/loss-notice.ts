@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// Makes consumers of kafkajs look for their coordinator after a broker was lost. They try a dead coordinator for ten seconds and then pause for ten more,
+// but ask for it at once when a fetch is told that a leader has moved (D-881).
+import type { Clock } from '#base/port/clock'
+import type { Brokers } from '../cluster/brokers.ts'
+import type { Call, Caller } from '../service.ts'
+
+/** The version of Fetch that kafkajs uses. Other clients with that version ask for metadata and fetch again. */
+const KAFKAJS_VERSION = 11
+/** Connections that are opened after the loss are told too: the consumer may have fetched from the lost broker alone. */
+const NOTICE_MS = 15_000
+
+export class LossNotice {
+  readonly #clock: Pick<Clock, 'monotonic'>
+  /** Connections that know of the last loss. */
+  #told = new WeakSet<Caller>()
+  #untilMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Pick<Clock, 'monotonic'>, brokers: Pick<Brokers, 'live' | 'follow'>) {
+    this.#clock = clock
+    let before = brokers.live
+    brokers.follow(() => {
+      if (before.some((node) => !brokers.live.includes(node))) {
+        this.#told = new WeakSet()
+        this.#untilMs = clock.monotonic() + NOTICE_MS
+      }
+      before = brokers.live
+    })
+  }
+
+  /** Whether this fetch is to be refused. True once for each connection and loss. */
+  tells({ caller, version }: Call): boolean {
+    if (version !== KAFKAJS_VERSION || this.#clock.monotonic() >= this.#untilMs || this.#told.has(caller)) return false
+    this.#told.add(caller)
+    return true
+  }
+}

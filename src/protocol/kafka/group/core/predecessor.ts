@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// Some clients start over without their id when their coordinator dies, and the member that they leave behind would hold its partitions for a whole session.
+// So a new member shortens the session of one member of the same client and host that has not found this coordinator (D-846).
+
+export interface ClientOfMember {
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly host: string
+}
+
+export interface StoredMember {
+  expiresMs: number
+  /** Set while a member that was stored has not been heard by this coordinator: when the group was taken up. */
+  missedSinceMs: number | undefined
+}
+
+/** More than the usual time between two heartbeats. It counts from the taking up of the group, which is over a second after the former coordinator was lost. */
+const SUCCEEDED_SESSION_MS = 4_000
+
+/** Returns when the shortened session ends; Infinity if no member was found. A static member keeps its session. */
+export function hurryPredecessor<Member extends StoredMember>(
+  members: readonly Member[],
+  clientOf: (member: Member) => ClientOfMember,
+  successor: ClientOfMember,
+): number {
+  for (const member of members) {
+    const { instanceId, clientId, host } = clientOf(member)
+    if (member.missedSinceMs === undefined || instanceId !== null || clientId !== successor.clientId || host !== successor.host) continue
+    member.expiresMs = Math.min(member.expiresMs, member.missedSinceMs + SUCCEEDED_SESSION_MS)
+    member.missedSinceMs = undefined
+    return member.expiresMs
+  }
+  return Number.POSITIVE_INFINITY
+}
