@@ -2,11 +2,11 @@
 // How fast one node takes and serves Kafka batches of 64 records of 1 KiB, fsynced: megabytes of records for each second, and for each second of the node's processor
 // time. The second figure means something on a busy machine, too. The batches are made beforehand, so that the clients cost little.
 //
-//   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--profile DIRECTORY]
+//   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--core NUMBER] [--profile DIRECTORY]
 //   node dist/test/bench/kafka-rate.js --partitions 100 [--rate 2000] [--seconds 5]
 //
 // The second form sends single records of 1 KiB at a steady rate, to one partition after the other, and prints how long their acknowledgements take.
-// With --profile, the node leaves a profile of its processor time there. --codec lz4 needs the program lz4.
+// With --core, all threads of the node run on that processor. With --profile, the node leaves a profile of its processor time there. --codec lz4 needs the program lz4.
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,10 +16,11 @@ import { PRODUCE } from '../../src/protocol/kafka/produce/produce-api.ts'
 import { CODEC } from '../../src/protocol/kafka/record/compression/decompress.ts'
 import { CREATE_TOPICS } from '../../src/protocol/kafka/topic/request/create-topics.ts'
 import { type KafkaNode, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
-import { WireClient } from '../cluster/kafka/wire-client.ts'
+import { readResponse, requestFrame, WireClient } from '../cluster/kafka/wire-client.ts'
 import { fetchText, processorUs } from '../cluster/process-figures.ts'
 import type { TestLife } from '../cluster/server-process.ts'
 import { batchesIn, compressed, sentBatch } from '../unit/protocol/kafka/record/sent-batch.ts'
+import { BulkClient } from './kafka/bulk-client.ts'
 
 const TOPIC = 'rate'
 const RECORD_BYTES = 1024
@@ -30,28 +31,33 @@ const UNDER_WAY = 5
 /** The defaults of Java's consumer. */
 const FETCH_LIMITS = { waitMsMax: 500, bytesMin: 1, bytesMax: 50 << 20 } as const
 const PARTITION_BYTES_MAX = 1 << 20
+const PRODUCE_HEADER = { version: 11, correlationId: 1 }
+const FETCH_HEADER = { version: 12, correlationId: 1 }
 
 /** Half of it is random, so that lz4 halves it. */
 const record = (): { value: Buffer } => ({ value: Buffer.concat([randomBytes(RECORD_BYTES / 2)], RECORD_BYTES) })
 const print = (figures: object): void => void process.stdout.write(`${JSON.stringify(figures)}\n`)
 
-async function produce(client: WireClient, index: number, records: Buffer): Promise<void> {
-  const { topics } = await client.call(PRODUCE, {
-    acks: -1,
-    timeoutMs: 30_000,
-    topics: [{ name: TOPIC, partitions: [{ index, records }] }],
-  })
-  const result = topics[0]?.partitions[0]
+const produceRequest = (index: number, records: Buffer): Buffer =>
+  requestFrame(PRODUCE, { acks: -1, timeoutMs: 30_000, topics: [{ name: TOPIC, partitions: [{ index, records }] }] }, PRODUCE_HEADER)
+
+function checkStored(response: Buffer): void {
+  const result = readResponse(PRODUCE, PRODUCE_HEADER.version, response).topics[0]?.partitions[0]
   if (result?.error !== 0) throw new Error(`a batch was refused: ${result?.message}`)
 }
 
-async function consume(client: WireClient, end: number): Promise<void> {
+function recordsIn(response: Buffer): number {
+  const result = readResponse(FETCH, FETCH_HEADER.version, response).topics[0]?.partitions[0]
+  if (result?.error !== 0) throw new Error(`a fetch was refused with ${result?.error}`)
+  const count = BATCH_RECORDS * [...batchesIn(result.records)].length
+  if (count === 0) throw new Error('a fetch has brought nothing')
+  return count
+}
+
+async function consume(client: BulkClient, end: number): Promise<void> {
   for (let offset = 0; offset < end; ) {
-    const partitions = [{ index: 0, offset, bytesMax: PARTITION_BYTES_MAX }]
-    const { topics } = await client.call(FETCH, { ...FETCH_LIMITS, topics: [{ name: TOPIC, partitions }] }, 12)
-    const result = topics[0]?.partitions[0]
-    if (result?.error !== 0) throw new Error(`a fetch was refused with ${result?.error}`)
-    offset += BATCH_RECORDS * [...batchesIn(result.records)].length
+    const topics = [{ name: TOPIC, partitions: [{ index: 0, offset, bytesMax: PARTITION_BYTES_MAX }] }]
+    offset += await client.call(requestFrame(FETCH, { ...FETCH_LIMITS, topics }, FETCH_HEADER), recordsIn)
   }
 }
 
@@ -67,15 +73,16 @@ async function measureThroughput(context: TestLife, node: KafkaNode, megabytes: 
   const batch = codec === 'lz4' ? compressed(plain, CODEC.lz4, (input) => execFileSync('lz4', ['-cq', '-B4'], { input })) : plain
   const count = Math.ceil((megabytes * 1e6) / (BATCH_RECORDS * RECORD_BYTES))
   const bytes = count * BATCH_RECORDS * RECORD_BYTES
-  const producers = await Promise.all(Array.from({ length: PRODUCERS }, () => WireClient.connect(context, node.kafkaPort)))
+  const producers = await Promise.all(Array.from({ length: PRODUCERS }, () => BulkClient.connect(context, node.kafkaPort)))
+  const request = produceRequest(0, batch)
   let left = count
-  const keepSending = async (client: WireClient): Promise<void> => {
-    while (left-- > 0) await produce(client, 0, batch)
+  const keepSending = async (client: BulkClient): Promise<void> => {
+    while (left-- > 0) await client.call(request, checkStored)
   }
   const megabytesIn = await rateOf(node, bytes, () =>
     Promise.all(producers.flatMap((client) => Array.from({ length: UNDER_WAY }, () => keepSending(client)))),
   )
-  const consumer = await WireClient.connect(context, node.kafkaPort)
+  const consumer = await BulkClient.connect(context, node.kafkaPort)
   const megabytesOut = await rateOf(node, bytes, () => consume(consumer, count * BATCH_RECORDS))
   print({ codec, batchBytes: batch.length, megabytesIn, megabytesOut })
 }
@@ -88,19 +95,20 @@ async function fsyncsOf(node: KafkaNode): Promise<number> {
 
 /** A delay counts from the moment at which the record was due, so that a node that stalls is not spared the records of that time. */
 async function measureDelays(
-  client: WireClient,
+  client: BulkClient,
   node: KafkaNode,
   load: { partitions: number; rate: number; seconds: number },
 ): Promise<void> {
   const { partitions, rate, seconds } = load
   const batch = sentBatch([record()])
-  await Promise.all(Array.from({ length: partitions }, (_, index) => produce(client, index, batch)))
+  const produce = (index: number): Promise<void> => client.call(produceRequest(index, batch), checkStored)
+  await Promise.all(Array.from({ length: partitions }, (_, index) => produce(index)))
   const [fsyncs, usedUs, beganMs] = [await fsyncsOf(node), processorUs(node.process), performance.now()]
   const answers: Promise<number>[] = []
   for (let sent = 0; sent < rate * seconds; sent++) {
     const dueMs = beganMs + (1000 * sent) / rate
     while (performance.now() < dueMs) await sleep(1)
-    answers.push(produce(client, sent % partitions, batch).then(() => performance.now() - dueMs))
+    answers.push(produce(sent % partitions).then(() => performance.now() - dueMs))
   }
   const delays = (await Promise.all(answers)).sort((a, b) => a - b)
   const tookMs = performance.now() - beganMs
@@ -117,18 +125,29 @@ async function measureDelays(
 
 async function main(): Promise<void> {
   const text = { type: 'string' } as const
-  const { values } = parseArgs({ options: { megabytes: text, codec: text, profile: text, partitions: text, rate: text, seconds: text } })
-  const { megabytes = 1000, codec = 'none', profile, partitions, rate = 2000, seconds = 5 } = values
+  const { values } = parseArgs({
+    options: { megabytes: text, codec: text, core: text, profile: text, partitions: text, rate: text, seconds: text },
+  })
+  const { megabytes = 1000, codec = 'none', core, profile, partitions, rate = 2000, seconds = 5 } = values
   const endings: (() => Promise<void> | void)[] = []
   const context: TestLife = { after: (end) => void endings.push(end) }
   // Node.js takes these options from no variable.
   const profiled = `node=$1; shift; exec "$node" --cpu-prof --cpu-prof-dir='${profile}' "$@"`
   try {
-    const node = await startKafkaNode(context, profile === undefined ? {} : { prefix: ['bash', '-c', profiled, 'bash'] })
+    const prefix = [
+      ...(core === undefined ? [] : ['taskset', '-c', core]),
+      ...(profile === undefined ? [] : ['bash', '-c', profiled, 'bash']),
+    ]
+    const node = await startKafkaNode(context, { prefix })
     const client = await WireClient.connect(context, node.kafkaPort)
     await client.call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: Number(partitions ?? 1) }] })
     if (partitions === undefined) await measureThroughput(context, node, Number(megabytes), codec)
-    else await measureDelays(client, node, { partitions: Number(partitions), rate: Number(rate), seconds: Number(seconds) })
+    else
+      await measureDelays(await BulkClient.connect(context, node.kafkaPort), node, {
+        partitions: Number(partitions),
+        rate: Number(rate),
+        seconds: Number(seconds),
+      })
     await node.process.stop()
   } finally {
     for (const end of endings.reverse()) await end()
