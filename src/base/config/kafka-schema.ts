@@ -133,3 +133,9 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
     { reload: true },
   ),
 })
+
+/** The pause between the heartbeats of a member with group.protocol=consumer. */
+export const heartbeatIntervalOf = (kafka: {
+  readonly consumerHeartbeatInterval: number
+  readonly consumerSessionTimeout: number
+}): number => Math.min(kafka.consumerHeartbeatInterval, Math.floor(kafka.consumerSessionTimeout / 3))

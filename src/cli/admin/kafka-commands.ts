@@ -97,4 +97,13 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     operands: [GROUP],
     done: 'the group {name} is deleted',
   }),
+  command('kafka-connections list', 'GET /kafka/connections', 'List the connections of Kafka clients', {
+    shows: 'pages',
+    options: [option('client-id TEXT', 'query.clientId', 'Only those whose client id has this text')],
+    columns: columns('ID id', 'CLIENT clientId', 'USER username', 'ADDRESS address', 'LISTENER listener', 'CONNECTED connectedAt ago'),
+  }),
+  command('kafka-connections kick', 'DELETE /kafka/connections/{id}', 'Close a connection of a Kafka client, which will open another', {
+    operands: [operand('ID', 'path.id', 'As the list shows it')],
+    done: 'the connection {id} is closed',
+  }),
 ]

@@ -25,6 +25,7 @@ export const NODE_PARTS = Object.freeze([
   'topics',
   'connectors',
   'kafkaBrokers',
+  'kafkaConnections',
   'kafkaGroups',
   'kafkaPartitions',
   'archives',

@@ -32,6 +32,15 @@ export interface LogPlace {
   readonly replicas: readonly number[]
 }
 
+/** The last packed record that a producer with an id has appended to a log. */
+export interface LastProduced {
+  readonly producer: number
+  readonly epoch: number
+  /** Of the last message in it. */
+  readonly sequence: number
+  readonly appendTimeMs: number
+}
+
 /** The key of a message, `bytes[start, end)`. Holds only during the call that it is given to. */
 export interface MessageKey {
   readonly bytes: Buffer
@@ -72,6 +81,8 @@ export interface PartitionClient {
   placeOf(log: LogId): LogPlace
   /** About how many bytes a log that is a partition takes on the disk of this node. */
   bytesOf(log: LogId): number
+  /** One for each producer that the log remembers, as this node knows. */
+  producersOf(log: LogId): readonly LastProduced[]
   /** Resolves when this node knows all logs that there were at the call, and has all that was committed to these `logs` before. Rejects with notReady when it can't tell within a few seconds. */
   catchUp(logs: readonly LogId[]): Promise<void>
   /** `grown` is called, synchronously, whenever a log that is stored has got records or was removed. Once. */

@@ -4,6 +4,7 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { ApiRoute } from '#contract/http/route'
+import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { LiveBrokers } from './cluster/live-brokers.ts'
@@ -42,10 +43,11 @@ export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>
   const groups = composeGroups(context, topics, brokers, records)
 
   const services: Service[] = [...topicServices(topicSide), ...records.services, ...groups.services]
+  const listener = new KafkaListener(context, brokers, services)
 
   return {
-    components: [settings, topics, brokers, ...groups.components, new KafkaListener(context, brokers, services)],
-    routes: [...kafkaTopicRoutes(topicSide), ...kafkaGroupRoutes(groups.directory)],
+    components: [settings, topics, brokers, ...groups.components, listener],
+    routes: [...kafkaTopicRoutes(topicSide), ...kafkaGroupRoutes(groups.directory), ...kafkaConnectionRoutes(context.nodes, listener)],
     setTopics: (rows) => topics.setMqttTopics(rows),
   }
 }

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import kafkajs, { type Admin, type Producer } from 'kafkajs'
 import { connectAsync } from 'mqtt'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
+import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
 import { INCREMENTAL_ALTER_CONFIGS } from '../../../src/protocol/kafka/topic/request/alter-configs.ts'
 import { CREATE_PARTITIONS, CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { DELETE_RECORDS } from '../../../src/protocol/kafka/topic/request/delete-records.ts'
@@ -17,7 +18,9 @@ import {
   LIST_TRANSACTIONS,
 } from '../../../src/protocol/kafka/topic/request/describe-cluster.ts'
 import { DESCRIBE_CONFIGS } from '../../../src/protocol/kafka/topic/request/describe-configs.ts'
+import { DESCRIBE_PRODUCERS } from '../../../src/protocol/kafka/topic/request/describe-producers.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
+import { sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { type KafkaNode, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
@@ -120,6 +123,51 @@ describe('topics on one node', () => {
       resources: [{ type: BROKER, name: '', settings: [{ name: 'num.partitions', operation: 0, value: '9' }] }],
     })
     assert.deepEqual(errorsOf(altered.resources), [KAFKA_ERROR.policyViolation])
+  })
+
+  it('tells where the broker is reached, and the settings of groups', async () => {
+    assert.equal((await settingsOf(BROKER, '1', 'advertised.listeners'))['advertised.listeners']?.[0], `PLAINTEXT://${node.bootstrap}`)
+    const group = { type: 32, name: 'billing' }
+    const { resources } = await wire.call(DESCRIBE_CONFIGS, { resources: [group] })
+    assert.deepEqual(
+      resources[0]?.settings.map(({ name, value }) => `${name}=${value}`),
+      ['consumer.heartbeat.interval.ms=2000', 'consumer.session.timeout.ms=45000'],
+    )
+    const settings = [{ name: 'consumer.session.timeout.ms', operation: 0, value: '9000' }]
+    const altered = await wire.call(INCREMENTAL_ALTER_CONFIGS, { resources: [{ ...group, settings }] })
+    assert.deepEqual(errorsOf(altered.resources), [KAFKA_ERROR.policyViolation])
+  })
+
+  it('describes the idempotent producers of a partition', async () => {
+    await wire.call(CREATE_TOPICS, { topics: [{ name: 'numbered', partitionCount: 2 }] })
+    const records = sentBatch(['a', 'b', 'c'], { producer: 7, epoch: 2, sequence: 10 })
+    await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics: [{ name: 'numbered', partitions: [{ index: 0, records }] }] })
+    const { topics } = await wire.call(DESCRIBE_PRODUCERS, {
+      topics: ['numbered', 'secret'].map((name) => ({ name, partitions: [0, 1, 2] })),
+    })
+    assert.deepEqual(
+      topics[0]?.partitions.map(({ error, producers }) => [
+        error,
+        ...producers.map(({ id, epoch, lastSequence }) => [id, epoch, lastSequence]),
+      ]),
+      [[0, [7, 2, 12]], [0], [KAFKA_ERROR.unknownTopicOrPartition]],
+    )
+    assert.equal(topics[1]?.partitions[0]?.error, KAFKA_ERROR.topicAuthorizationFailed)
+  })
+
+  it('lists connections for an operator page by page, and closes one', async () => {
+    const other = await WireClient.connect(life, node.kafkaPort)
+    await other.call(METADATA, { topics: [] })
+    type Page = { data: { id: string; address: string }[]; meta: { next?: string } }
+    const first = (await api.ask('GET', '/kafka/connections?clientId=wire&limit=1')) as Page
+    const { data } = (await api.ask('GET', `/kafka/connections?clientId=wire&after=${first.meta.next}`)) as Page
+    assert.deepEqual(
+      [...first.data, ...data].map(({ address }) => address),
+      [wire, other].map(({ socket }) => `127.0.0.1:${socket.localPort}`),
+    )
+    await api.ask('DELETE', `/kafka/connections/${data[0]?.id}`)
+    await other.closed
+    await assert.rejects(api.ask('DELETE', '/kafka/connections/1-99999'), /no Kafka connection/)
   })
 
   it("refuses each topic of a request by itself, with Kafka's code", async () => {

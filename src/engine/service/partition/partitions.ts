@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logs that are partitions of a topic, and what is asked by those who address a log by itself.
-import { assert } from '#base/assert'
+import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
-import type { LogPlace, PartitionClient, PartitionKeeping } from '#contract/client/partition-client'
+import type { LastProduced, LogPlace, PartitionClient, PartitionKeeping } from '#contract/client/partition-client'
+import { SEQUENCE_MAX } from '#contract/record/packed-record'
 import type { LogSearches } from '../../cluster/distant-reads.ts'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
@@ -83,6 +84,13 @@ export class Partitions implements PartitionClient {
 
   bytesOf(log: LogId): number {
     return this.#parts.care.bytesOf(log)
+  }
+
+  producersOf(log: LogId): readonly LastProduced[] {
+    return (this.#parts.table.get(log)?.machine.producers.all() ?? []).map(({ id, epoch, appendTimeMs, batches }) => {
+      const { firstSequence, count } = must(batches.at(-1), 'a producer that is remembered has a batch')
+      return { producer: id, epoch, sequence: (firstSequence + count - 1) % (SEQUENCE_MAX + 1), appendTimeMs }
+    })
   }
 
   async catchUp(logs: readonly LogId[]): Promise<void> {

@@ -41,3 +41,13 @@ export function addressFor(
   const endpoint = isTls ? (tls ?? plain) : (plain ?? tls)
   return { nodeId, host: endpoint?.host ?? localHost, port: endpoint?.port ?? 0 }
 }
+
+/** In the form of Kafka's setting `advertised.listeners`, for a client that has reached this node at `localHost`. */
+export function advertisedListeners(config: Config, localHost: string): string {
+  const { plain, tls } = endpointsOf(config, 'self')
+  const listener = (name: string, endpoint: Endpoint | undefined): readonly string[] => {
+    const host = endpoint?.host ?? localHost
+    return endpoint === undefined ? [] : [`${name}://${host.includes(':') ? `[${host}]` : host}:${endpoint.port}`]
+  }
+  return [...listener('PLAINTEXT', plain), ...listener('SSL', tls)].join()
+}

@@ -14,6 +14,10 @@ export interface Brokers {
   readonly clusterId: string
   /** By ascending node, and never empty. This one is among them if it serves Kafka clients and reaches the metadata, or knows of no other. */
   readonly live: readonly number[]
+  /** When a live node last left a greeting unanswered or was taken out of `live`, by the monotonic clock. */
+  readonly missedAtMs: number
+  /** Greets the other nodes now. Resolves when each live one has answered or is taken out of `live`, or after a few seconds. */
+  check(): Promise<void>
   /** Where this client reaches each of them. */
   addressesFor(caller: Caller): readonly BrokerAddress[]
   /** The live node that is in charge of `key`. A node that comes or goes moves only the keys that it takes or had. */

@@ -32,6 +32,8 @@ const ONLOOKER_ROUND_MS = 2_000
 const REPLY_MS = 1_000
 const SILENT_ROUNDS = 3
 const CONFIRM_MS = 2_000
+/** A check looks so often, and so many times at most, whether a node that has not answered is still live. */
+const CHECK = { pauseMs: 100, looksMax: 30 } as const
 /** Only the read counts, not what it finds. */
 const CONFIRM_KEY = Buffer.from('kafka')
 
@@ -53,6 +55,8 @@ export class LiveBrokers implements Brokers, Component {
   #live: readonly number[]
   #round = 0
   #timer: Timer | undefined
+  #missedAtMs = Number.NEGATIVE_INFINITY
+  #check: Promise<void> | undefined
   #isOpen = false
   #isConfirming = false
   #isStopped = false
@@ -78,6 +82,17 @@ export class LiveBrokers implements Brokers, Component {
 
   get live(): readonly number[] {
     return this.#live
+  }
+
+  get missedAtMs(): number {
+    return this.#missedAtMs
+  }
+
+  check(): Promise<void> {
+    this.#check ??= this.#checkPeers().finally(() => {
+      this.#check = undefined
+    })
+    return this.#check
   }
 
   addressesFor(caller: Caller): readonly BrokerAddress[] {
@@ -150,8 +165,19 @@ export class LiveBrokers implements Brokers, Component {
       // What the peer has said by itself since the round began is newer.
       if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { endpoints: value.endpoints, round })
     }
+    if (replies?.missing.some((node) => this.#live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#update()
     return round
+  }
+
+  /** This greeting is no round: silence is counted in rounds, and clients must not be able to hurry that. */
+  async #checkPeers(): Promise<void> {
+    if (this.#live.length === 1) return
+    const round = this.#round
+    const replies = await this.#others?.all('greet', [this.#greeting], { withinMs: REPLY_MS }).catch(ignoreFailure)
+    const isInDoubt = (node: number): boolean => this.#live.includes(node) && (this.#peers.get(node)?.round ?? 0) <= round
+    for (let looks = 0; looks < CHECK.looksMax && !this.#isStopped && replies?.missing.some(isInDoubt); looks++)
+      await new Promise<void>((resolve) => this.#context.ports.clock.after(CHECK.pauseMs, resolve))
   }
 
   /**
@@ -175,6 +201,7 @@ export class LiveBrokers implements Brokers, Component {
     const isOfUse = this.#serves && this.#context.standing?.hasMetadata !== false
     const live = (isOfUse || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
     if (this.#isStopped || live.join() === this.#live.join()) return
+    if (this.#live.some((node) => !live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#live = live
     if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
     for (const changed of this.#followers) changed()

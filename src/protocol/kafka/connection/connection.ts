@@ -95,6 +95,11 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     return this.login.account?.userName
   }
 
+  /** As its last request has named it. */
+  get clientId(): string | undefined {
+    return this.#clientId
+  }
+
   get isSuperuser(): boolean {
     return this.login.account?.superuser === true
   }

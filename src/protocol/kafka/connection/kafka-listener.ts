@@ -29,12 +29,23 @@ interface Open {
   readonly ground: ConnectionGround
 }
 
+export interface OpenConnection {
+  /** Counts up from the start of the node. */
+  readonly number: number
+  /** Host and port. */
+  readonly remote: string
+  readonly listener: string
+  /** Time of day. */
+  readonly acceptedAtMs: number
+}
+
 export class KafkaListener implements Component {
   readonly name = 'kafka'
   readonly #context: KafkaContext
   readonly #brokers: LiveBrokers
   readonly #services: readonly Service[]
-  readonly #connections = new Set<KafkaConnection>()
+  readonly #connections = new Map<KafkaConnection, OpenConnection>()
+  #acceptedCount = 0
   #open: Open | undefined
   #onAllClosed: (() => void) | undefined
 
@@ -46,6 +57,11 @@ export class KafkaListener implements Component {
 
   addresses(): readonly string[] {
     return this.#open?.listeners.addresses ?? []
+  }
+
+  /** In the order of their numbers. */
+  get connections(): ReadonlyMap<KafkaConnection, OpenConnection> {
+    return this.#connections
   }
 
   async start(): Promise<void> {
@@ -67,7 +83,7 @@ export class KafkaListener implements Component {
       ports.clock,
     )
     this.#open = { listeners, acceptor, ground }
-    shared.security.follow(() => void inTurns(ports.clock, [...this.#connections], (connection) => connection.review()))
+    shared.security.follow(() => void inTurns(ports.clock, [...this.#connections.keys()], (connection) => connection.review()))
     await acceptor.start()
     await this.#brokers.announce(true)
   }
@@ -83,13 +99,13 @@ export class KafkaListener implements Component {
     // First, so that clients which lose this node are not sent back to it.
     await this.#brokers.announce(false)
     await acceptor.stop()
-    await inTurns(clock, [...this.#connections], (connection) => connection.shutDown())
+    await inTurns(clock, [...this.#connections.keys()], (connection) => connection.shutDown())
     if (this.#connections.size > 0) {
       const allClosed = new Promise<void>((resolve) => {
         this.#onAllClosed = resolve
       })
       const patience = clock.after(STOP_MS_MAX, () => {
-        for (const connection of [...this.#connections]) connection.destroy()
+        for (const connection of [...this.#connections.keys()]) connection.destroy()
       })
       await allClosed
       patience.cancel()
@@ -130,7 +146,8 @@ export class KafkaListener implements Component {
       this.#connections.delete(connection)
       if (this.#connections.size === 0) this.#onAllClosed?.()
     })
-    this.#connections.add(connection)
+    const acceptedAtMs = ground.clock.realtime()
+    this.#connections.set(connection, { number: ++this.#acceptedCount, remote: channel.remote, listener: listener.name, acceptedAtMs })
     return connection
   }
 }

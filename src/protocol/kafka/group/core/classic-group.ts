@@ -29,6 +29,8 @@ import { hurryPredecessor } from './predecessor.ts'
 export interface JoinRules extends GroupLimits {
   /** A group that was empty waits so long after each new member for another one. */
   readonly initialDelayMs: number
+  /** A broker was missed lately, so a member may join again only to find its coordinator. */
+  readonly isAfterLoss: boolean
 }
 
 /** What the next coordinator needs to go on. */
@@ -45,8 +47,6 @@ export interface ClassicSnapshot {
 const NEVER = Number.POSITIVE_INFINITY
 /** An id that was handed out, with its place in the table. */
 const PROMISED_BYTES = 2 * MEMBER_BYTES
-/** For so long after a group was taken up, a leader that joins again may do so only because it has lost its coordinator. */
-const TAKEOVER_MS = 30_000
 
 export class ClassicGroup implements Membership {
   readonly type = 'classic'
@@ -66,7 +66,6 @@ export class ClassicGroup implements Membership {
   #phaseEndsMs = NEVER
   /** Set while a group that was empty waits for further members. */
   #gathersUntilMs: number | undefined
-  #takeoverEndsMs = Number.NEGATIVE_INFINITY
   /** The generation in which the leader has joined again without a rebalance. */
   #rejoinedGeneration: number | undefined
 
@@ -82,7 +81,6 @@ export class ClassicGroup implements Membership {
     group.state = snapshot.state
     group.protocolName = snapshot.protocolName
     group.#leader = snapshot.leader
-    if (snapshot.state === 'Stable') group.#takeoverEndsMs = nowMs + TAKEOVER_MS
     const owesSync = snapshot.state === 'CompletingRebalance'
     for (const { id, offer, assignment } of snapshot.members)
       group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync, missedSinceMs: nowMs })
@@ -123,7 +121,7 @@ export class ClassicGroup implements Membership {
     if (error !== KAFKA_ERROR.none) reply(joinRefusal(error, memberId))
     else if (known === undefined) this.#joinNew(join, rules, nowMs, reply)
     else if (memberId === '') this.#replaceStatic(known, join, nowMs, reply)
-    else this.#rejoin(known, join, nowMs, reply)
+    else this.#rejoin(known, join, rules, nowMs, reply)
     this.#completeJoin(nowMs)
   }
 
@@ -260,12 +258,12 @@ export class ClassicGroup implements Membership {
   }
 
   /**
-   * A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. After a change of coordinator it
-   * may only be looking for the new one: then its assignment decides whether the others have to join too (D-881).
+   * A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. After the loss of a
+   * broker it may have no such reason: then its assignment decides whether the others have to join too (D-881).
    */
-  #rejoin(member: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+  #rejoin(member: ClassicMember, join: Join, { isAfterLoss }: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
     const isLeader = member.id === this.#leader
-    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && (!isLeader || nowMs < this.#takeoverEndsMs))
+    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && (!isLeader || isAfterLoss))
     if (isAnswered && offersSameProtocols(member.offer, join.offer)) {
       if (isLeader && this.state === 'Stable') this.#rejoinedGeneration = this.generation
       this.#renew(member, nowMs)
@@ -301,7 +299,6 @@ export class ClassicGroup implements Membership {
   #prepare(nowMs: number): void {
     if (this.state === 'PreparingRebalance') return
     this.state = 'PreparingRebalance'
-    this.#takeoverEndsMs = Number.NEGATIVE_INFINITY
     for (const member of this.#members.values()) {
       if (member.syncing === undefined) continue
       refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)

@@ -13,6 +13,8 @@ import { asMember, explain, type GroupSide, hostOfMember, randomId } from './gro
 const ID_PREFIX_MAX = 200
 /** Clients offer one for each assignor. Each is looked for in every other member. */
 const PROTOCOLS_MAX = 64
+/** For so long after a broker was missed, members may still be finding their way. */
+const AFTER_LOSS_MS = 30_000
 
 export const classicServices = (side: GroupSide): readonly Service[] => [
   serve(JOIN_GROUP, async (request, call) => {
@@ -70,7 +72,8 @@ function join(side: GroupSide, request: RequestOf<typeof JOIN_GROUP>, call: Call
   const found = async (group: HeldGroup): Promise<JoinAnswer> => {
     const members = group.asClassic()
     if (members === undefined) return refused(KAFKA_ERROR.inconsistentGroupProtocol)
-    const rules = { ...group.limits, initialDelayMs: initialRebalanceDelay }
+    const isAfterLoss = side.ports.clock.monotonic() - side.brokers.missedAtMs < AFTER_LOSS_MS
+    const rules = { ...group.limits, initialDelayMs: initialRebalanceDelay, isAfterLoss }
     const answer = await waitFor<JoinAnswer>(
       caller,
       (reply) => group.step((nowMs) => members.join(joinOf(side, request, call), rules, nowMs, reply)),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: all that a member of the consumer protocol sends to join, to stay and to leave.
+import { heartbeatIntervalOf } from '#base/config/kafka-schema'
 import { LinearRegex } from '#base/linear-regex'
 import { inTurns } from '#base/turns'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
@@ -70,7 +71,7 @@ async function answer(side: GroupSide, group: HeldGroup, request: Request, { cal
       message: 'the group has members of the classic protocol; it can change its protocol when it is empty',
     }
 
-  const { consumerSessionTimeout, consumerHeartbeatInterval } = coordinator.settings
+  const { consumerSessionTimeout } = coordinator.settings
   const owned = request.owned && partitionSetOf(request.owned)
   const heartbeat = { ...request, memberId, clientId, host: hostOfMember(caller), owned, matched }
   const rules = { ...group.limits, sessionTimeoutMs: consumerSessionTimeout }
@@ -78,7 +79,7 @@ async function answer(side: GroupSide, group: HeldGroup, request: Request, { cal
   explain(caller, group.id, error)
   if (!(await group.saved())) return { error: KAFKA_ERROR.notCoordinator }
   if (error !== KAFKA_ERROR.none) return { error }
-  const intervalMs = Math.min(consumerHeartbeatInterval, Math.floor(consumerSessionTimeout / 3))
+  const intervalMs = heartbeatIntervalOf(coordinator.settings)
   return {
     error,
     memberId,

@@ -5,7 +5,7 @@ import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
-import { type Rights, type Service, serve } from '../../service.ts'
+import { type Caller, type Service, serve } from '../../service.ts'
 import { Refusal } from '../refusal.ts'
 import type { SettingChange } from '../setting/topic-settings.ts'
 import type { TopicSide } from '../topic-side.ts'
@@ -43,13 +43,13 @@ export const alterConfigsService = (side: TopicSide): Service =>
       name,
       changes: settings.map((setting): SettingChange => ({ ...setting, operation: setting.value === null ? 'delete' : 'set' })),
     }))
-    return alterAll(side, caller.rights, alterations, { validateOnly, replacesAll: true })
+    return alterAll(side, caller, alterations, { validateOnly, replacesAll: true })
   })
 
 export const incrementalAlterConfigsService = (side: TopicSide): Service =>
   serve(INCREMENTAL_ALTER_CONFIGS, ({ resources, validateOnly }, { caller }) => {
     const alterations = resources.map(({ type, name, settings }) => ({ type, name, changes: changesOf(settings) }))
-    return alterAll(side, caller.rights, alterations, { validateOnly, replacesAll: false })
+    return alterAll(side, caller, alterations, { validateOnly, replacesAll: false })
   })
 
 function changesOf(settings: readonly { name: string; operation: number; value: string | null }[]): readonly SettingChange[] | Refusal {
@@ -66,23 +66,25 @@ function changesOf(settings: readonly { name: string; operation: number; value: 
 
 async function alterAll(
   side: TopicSide,
-  rights: Rights,
+  caller: Caller,
   alterations: readonly Alteration[],
   options: { readonly validateOnly: boolean; readonly replacesAll: boolean },
 ) {
   const alter = async ({ type, name, changes }: Alteration): Promise<unknown> => {
     if (changes instanceof Refusal) return changes
-    if (type === RESOURCE.broker) return checkBrokerHas(side, name, changes)
+    if (type === RESOURCE.broker) return checkBrokerHas(side, caller, name, changes)
+    if (type === RESOURCE.group)
+      return new Refusal(KAFKA_ERROR.policyViolation, 'Groups are set in the configuration of RobustMQ, section [kafka].')
     if (type !== RESOURCE.topic) return unknownResource(type)
-    return checkManager(rights, side.topics, name) ?? (await side.topics.changes.alter(name, changes, options))
+    return checkManager(caller.rights, side.topics, name) ?? (await side.topics.changes.alter(name, changes, options))
   }
   const outcomes = await eachOnce(alterations, keyOfResource, alter, 'Each resource must appear at most once.')
   return { resources: outcomes.map(([{ type, name }, outcome]) => ({ ...errorOf(outcome), type, name })) }
 }
 
 /** Brokers are not changed this way. A tool that declares what holds already, under the name for brokers or for topics, is not refused. */
-function checkBrokerHas(side: TopicSide, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
-  const settings = brokerSettings(side, broker)
+function checkBrokerHas(side: TopicSide, caller: Caller, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
+  const settings = brokerSettings(side, caller, broker)
   if (settings instanceof Refusal) return settings
   const inForce = new Map([...settings, ...side.settings.ofTopic({}, true)].map(({ name, value }) => [name, value]))
   const holds = ({ name, operation, value }: SettingChange): boolean =>

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// DescribeConfigs, of topics and of this broker.
+// DescribeConfigs, of topics, of groups and of this broker.
 import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableArray, nullableString, string } from '../../codec/field.ts'
-import { type Rights, type Service, serve } from '../../service.ts'
+import { type Caller, type Service, serve } from '../../service.ts'
 import { notAuthorized, orTimeout, Refusal, unknownTopic } from '../refusal.ts'
 import { type ShownSetting, SOURCE } from '../setting/shown-settings.ts'
 import { checkName } from '../topic-changes.ts'
 import type { TopicSide } from '../topic-side.ts'
 import { errorOf } from './outcomes.ts'
-import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
+import { brokerSettings, groupSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
 
 export const DESCRIBE_CONFIGS = api(
   { name: 'DescribeConfigs', key: 32, versions: [0, 4], flexibleFrom: 4 },
@@ -46,7 +46,7 @@ export const describeConfigsService = (side: TopicSide): Service =>
     const caughtUp = wanted.some(({ type }) => type === RESOURCE.topic) ? await orTimeout(side.topics.upToDate()) : undefined
     return {
       resources: wanted.map(({ type, name, keys }) => {
-        const outcome = settingsOf(side, caller.rights, { type, name }) ?? caughtUp ?? unknownTopic(name)
+        const outcome = settingsOf(side, caller, { type, name }) ?? caughtUp ?? unknownTopic(name)
         const named = new Set(keys)
         const shown = outcome instanceof Refusal ? [] : outcome.filter((setting) => named.size === 0 || named.has(setting.name))
         const settings = shown.map((setting) => ({
@@ -61,11 +61,12 @@ export const describeConfigsService = (side: TopicSide): Service =>
   })
 
 /** Undefined for a topic that this node does not know. */
-function settingsOf(side: TopicSide, rights: Rights, { type, name }: Resource): readonly ShownSetting[] | Refusal | undefined {
-  if (type === RESOURCE.broker) return brokerSettings(side, name)
+function settingsOf(side: TopicSide, caller: Caller, { type, name }: Resource): readonly ShownSetting[] | Refusal | undefined {
+  if (type === RESOURCE.broker) return brokerSettings(side, caller, name)
+  if (type === RESOURCE.group) return groupSettings(side, caller, name)
   if (type === RESOURCE.brokerLogger) return []
   if (type !== RESOURCE.topic) return unknownResource(type)
   const topic = side.topics.byName(name)
-  const refusal = checkName(name) ?? (rights.sees(name, topic?.filter) ? undefined : notAuthorized())
+  const refusal = checkName(name) ?? (caller.rights.sees(name, topic?.filter) ? undefined : notAuthorized())
   return refusal ?? (topic && side.settings.ofTopic(topic.settings, topic.filter !== undefined))
 }

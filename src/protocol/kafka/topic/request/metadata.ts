@@ -51,31 +51,37 @@ type TopicAnswer = Response['topics'][number]
 /** Kafka's own, which tools ask for. Offsets are kept elsewhere here, and an empty topic of that name would mislead them. */
 const NEVER_AUTO_CREATED: ReadonlySet<string> = new Set(['__consumer_offsets', '__transaction_state', '__cluster_metadata'])
 const NULL_NAMES_FROM = 12
+/** kafkajs asks at the moment at which it loses a broker, and each try of a dead one that it is then told of costs it five seconds (D-881). */
+const KAFKAJS_VERSION = 6
 
 export const metadataService = (side: TopicSide): Service =>
-  serve(METADATA, (request, call) => {
-    const { topics } = side
-    // Version 0 has no null: there an empty list asks for all.
-    if (request.topics === null || (call.version === 0 && request.topics.length === 0)) {
-      const seen = topics.all().filter(({ name, filter }) => call.caller.rights.sees(name, filter))
-      return respond(
-        side,
-        request,
-        call,
-        seen.map((topic) => describe(side, request, call, topic)),
-      )
-    }
-    const wanted = [...new Map(request.topics.map((one) => [isById(one) ? `/${one.id}` : one.name, one])).values()]
-    const answer = (errors: ReadonlyMap<Wanted, KafkaError>): Response =>
-      respond(
-        side,
-        request,
-        call,
-        wanted.map((one) => answerFor(side, request, call, one, errors.get(one))),
-      )
-    const missing = wanted.filter((one) => find(side, one) === undefined && refusalOf(call, one) === undefined)
-    return missing.length === 0 ? answer(new Map()) : lookFor(side, request, call, missing).then(answer)
-  })
+  serve(METADATA, (request, call) =>
+    call.version === KAFKAJS_VERSION ? side.brokers.check().then(() => answerNow(side, request, call)) : answerNow(side, request, call),
+  )
+
+function answerNow(side: TopicSide, request: Request, call: Call): Response | Promise<Response> {
+  const { topics } = side
+  // Version 0 has no null: there an empty list asks for all.
+  if (request.topics === null || (call.version === 0 && request.topics.length === 0)) {
+    const seen = topics.all().filter(({ name, filter }) => call.caller.rights.sees(name, filter))
+    return respond(
+      side,
+      request,
+      call,
+      seen.map((topic) => describe(side, request, call, topic)),
+    )
+  }
+  const wanted = [...new Map(request.topics.map((one) => [isById(one) ? `/${one.id}` : one.name, one])).values()]
+  const answer = (errors: ReadonlyMap<Wanted, KafkaError>): Response =>
+    respond(
+      side,
+      request,
+      call,
+      wanted.map((one) => answerFor(side, request, call, one, errors.get(one))),
+    )
+  const missing = wanted.filter((one) => find(side, one) === undefined && refusalOf(call, one) === undefined)
+  return missing.length === 0 ? answer(new Map()) : lookFor(side, request, call, missing).then(answer)
+}
 
 const isById = ({ id, name }: Wanted): boolean => name === null || id !== NO_UUID
 

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What has settings: a topic or a broker.
+// What has settings: a topic, a broker or a consumer group.
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
+import type { Caller } from '../../service.ts'
 import { excerpt, Refusal } from '../refusal.ts'
 import type { ShownSetting } from '../setting/shown-settings.ts'
 import type { TopicSide } from '../topic-side.ts'
 
-export const RESOURCE = Object.freeze({ topic: 2, broker: 4, brokerLogger: 8 } as const)
+export const RESOURCE = Object.freeze({ topic: 2, broker: 4, brokerLogger: 8, group: 32 } as const)
 
 export interface Resource {
   readonly type: number
@@ -15,15 +16,22 @@ export interface Resource {
 export const keyOfResource = ({ type, name }: Resource): string => `${type} ${name}`
 
 export const unknownResource = (type: number): Refusal =>
-  new Refusal(KAFKA_ERROR.invalidRequest, `Resources of type ${type} have no settings here; topics and brokers have.`)
+  new Refusal(KAFKA_ERROR.invalidRequest, `Resources of type ${type} have no settings here; topics, brokers and groups have.`)
 
 /** `name`: the id of this broker, or empty for what all brokers share. */
-export function brokerSettings({ brokers, places, settings }: TopicSide, name: string): readonly ShownSetting[] | Refusal {
+export function brokerSettings({ brokers, places, settings }: TopicSide, caller: Caller, name: string): readonly ShownSetting[] | Refusal {
   const replicationFactor = places.replicationFactor(undefined)
   if (name === '') return settings.ofBroker({ replicationFactor })
-  if (name === String(brokers.self)) return settings.ofBroker({ replicationFactor, nodeId: brokers.self })
+  if (name === String(brokers.self))
+    return settings.ofBroker({ replicationFactor, node: { id: brokers.self, localHost: caller.localHost } })
   return new Refusal(
     KAFKA_ERROR.invalidRequest,
     `Unexpected broker id, expected ${brokers.self} or empty string, but received ${excerpt(name)}`,
   )
+}
+
+/** All groups have the same, also those that do not exist yet. */
+export function groupSettings({ settings }: TopicSide, { rights }: Caller, name: string): readonly ShownSetting[] | Refusal {
+  if (name === '') return new Refusal(KAFKA_ERROR.invalidRequest, 'The name of a group must not be empty.')
+  return rights.seesGroup(name) ? settings.ofGroup() : new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
 }

@@ -14,6 +14,7 @@ import {
   listTransactionsService,
 } from './describe-cluster.ts'
 import { describeConfigsService } from './describe-configs.ts'
+import { describeProducersService } from './describe-producers.ts'
 import { metadataService } from './metadata.ts'
 
 export const topicServices = (side: TopicSide): readonly Service[] => [
@@ -27,6 +28,7 @@ export const topicServices = (side: TopicSide): readonly Service[] => [
   incrementalAlterConfigsService(side),
   describeClusterService(side),
   describeLogDirsService(side),
+  describeProducersService(side),
   listPartitionReassignmentsService(),
   describeClientQuotasService(),
   listTransactionsService(),

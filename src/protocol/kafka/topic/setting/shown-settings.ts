@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The settings of topics and brokers as clients are told them, each with where its value comes from.
+// The settings of topics, groups and brokers as clients are told them, each with where its value comes from.
+import { heartbeatIntervalOf } from '#base/config/kafka-schema'
 import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
+import { advertisedListeners } from '../../cluster/advertised.ts'
 import { SETTING_TYPE, type SettingType } from './setting-type.ts'
 import { type OwnSettings, TOPIC_SETTINGS } from './topic-settings.ts'
 
@@ -26,7 +28,7 @@ export interface BrokerFacts {
   /** What a topic gets whose creator names no number. */
   readonly replicationFactor: number
   /** Absent for the settings that all brokers share. */
-  readonly nodeId?: number
+  readonly node?: { readonly id: number; readonly localHost: string }
 }
 
 const HOUR_MS = 3_600_000
@@ -61,13 +63,17 @@ export class ShownSettings {
   }
 
   /** By name. Those that tools are known to ask for, and the usual values of topics. */
-  ofBroker({ replicationFactor, nodeId }: BrokerFacts): readonly ShownSetting[] {
+  ofBroker({ replicationFactor, node }: BrokerFacts): readonly ShownSetting[] {
     const { boolean, string, int, long } = SETTING_TYPE
-    const shown = (name: string, type: SettingType['code'], valueIn: (config: Config) => unknown): ShownSetting => {
-      const value = this.#inherited(name, (config) => String(valueIn(config)))
-      return { ...value, type, isReadOnly: true, synonyms: [value], documentation: null }
-    }
-    const ofNode = nodeId === undefined ? [] : [shown('broker.id', int, () => nodeId), shown('node.id', int, () => nodeId)]
+    const shown = this.#readOnly.bind(this)
+    const ofNode =
+      node === undefined
+        ? []
+        : [
+            shown('advertised.listeners', string, (config) => advertisedListeners(config, node.localHost)),
+            shown('broker.id', int, () => node.id),
+            shown('node.id', int, () => node.id),
+          ]
     return [
       ...ofNode,
       ...[...TOPIC_SETTINGS.values()].flatMap(({ brokerName, type, usual }) => (brokerName ? [shown(brokerName, type.code, usual)] : [])),
@@ -83,6 +89,19 @@ export class ShownSettings {
       shown('num.partitions', int, ({ kafka }) => kafka.defaultPartitions),
       shown('socket.request.max.bytes', int, ({ kafka }) => kafka.requestBytesMax),
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /** By name. They hold for groups of the consumer protocol. */
+  ofGroup(): readonly ShownSetting[] {
+    return [
+      this.#readOnly('consumer.heartbeat.interval.ms', SETTING_TYPE.int, ({ kafka }) => heartbeatIntervalOf(kafka)),
+      this.#readOnly('consumer.session.timeout.ms', SETTING_TYPE.int, ({ kafka }) => kafka.consumerSessionTimeout),
+    ]
+  }
+
+  #readOnly(name: string, type: SettingType['code'], valueIn: (config: Config) => unknown): ShownSetting {
+    const value = this.#inherited(name, (config) => String(valueIn(config)))
+    return { ...value, type, isReadOnly: true, synonyms: [value], documentation: null }
   }
 
   #inherited(name: string, valueIn: (config: Config) => string): SettingValue {

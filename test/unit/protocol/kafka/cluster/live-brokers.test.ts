@@ -81,7 +81,7 @@ class Nodes {
     const heard = [...this.#greeters].filter(([node]) => node === from || !(this.silent.has(node) || this.silent.has(from)))
     const answers = await Promise.all(heard.map(async ([node, greet]) => ({ node, value: await greet(greeting) })))
     if (heard.length < this.#greeters.size) await new Promise<void>((resolve) => this.clock.after(1000, resolve))
-    return { answers }
+    return { answers, missing: [...this.#greeters.keys()].filter((node) => !answers.some((answer) => answer.node === node)) }
   }
 }
 
@@ -100,6 +100,18 @@ describe('live brokers', () => {
     nodes.silent.clear()
     await nodes.pass(5000)
     assert.equal(nodes.changes, 0)
+  })
+
+  test('a check ends at once when all answer, and else when the silent node is dropped', async () => {
+    const nodes = await Nodes.start()
+    const first = nodes.brokers.get(1)
+    await first?.check()
+    assert.equal(first?.missedAtMs, Number.NEGATIVE_INFINITY)
+    nodes.silent.add(3)
+    const seen = first?.check().then(() => nodes.views[0])
+    await nodes.pass(2500)
+    assert.equal(await seen, '12')
+    assert.ok(Number.isFinite(first?.missedAtMs))
   })
 
   test('a node that is cut off is dropped by the others, drops none of them, and comes back', async () => {

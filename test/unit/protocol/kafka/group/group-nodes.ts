@@ -123,6 +123,8 @@ export class GroupNode {
       self,
       clusterId: 'c',
       live: this.#live,
+      missedAtMs: Number.NEGATIVE_INFINITY,
+      check: async () => {},
       addressesFor: () => this.#live.map((nodeId) => ({ nodeId, host: 'h', port: 1 })),
       pick: () => this.#picked,
       follow: (changed) => void this.#followers.push(changed),

@@ -32,7 +32,7 @@ const speaking = (...names: string[]): Partial<MemberOffer> => ({
 class Story {
   group = new ClassicGroup()
   nowMs = 0
-  rules = { membersMax: 10, bytesMax: 100_000, initialDelayMs: 0 }
+  rules = { membersMax: 10, bytesMax: 100_000, initialDelayMs: 0, isAfterLoss: false }
 
   /** A client without an id, which gets `name` as one. */
   enter(name: string, offer: Partial<MemberOffer> = {}, join: Partial<Join> = {}): Pending<JoinAnswer> {
@@ -222,9 +222,9 @@ describe('a classic group', () => {
     assert.equal(story.ids, 'a,b2')
   })
 
-  it('rebalances for a leader that joins again at the next coordinator only if it assigns otherwise', () => {
+  it('rebalances for a leader that joins again after the loss of a broker only if it assigns otherwise', () => {
     const story = stable()
-    story.group = ClassicGroup.restore(story.group.snapshot(), story.nowMs)
+    story.rules.isAfterLoss = true
     const { answer } = story.rejoin('a')
     assert.deepEqual([answer?.generation, answer?.members.length], [2, 2])
     assert.deepEqual([String(story.sync('a').answer?.assignment), story.heartbeat('b')], ['a', KAFKA_ERROR.none])
