@@ -29,6 +29,8 @@ export { ATTRIBUTE, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION }
 export const RECORD_HEADER_BYTES = 20
 /** Left free behind each batch that is built: for what the entry of a log says beside the batch. */
 export const ENTRY_ROOM_BYTES = 24
+/** A packed record is delivered at QoS 1. */
+export const PACKED_ATTRIBUTES = ATTRIBUTE.packed | 1
 /** Most topics in one batch: the width of a record's topic index. */
 export const BATCH_TOPICS_MAX = 0xffff
 
@@ -346,20 +348,12 @@ export class RecordBatchBuilder {
     return this.#recordCount++
   }
 
-  /** Appends a packed record, which is delivered at QoS 1. `delta` as in `append`. */
+  /** Appends a packed record. `delta` as in `append`. */
   appendPacked(topic: number, fields: PackedFields, payload: Buffer, delta = this.#recordCount): void {
-    const length = RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES + payload.length
-    const bytes = this.#room(length)
-    const at = this.#at
-    bytes.writeUInt32BE(length, at)
-    bytes.writeUInt16BE(topic, at + 4)
-    bytes.writeUInt16BE(ATTRIBUTE.packed | 1, at + 6)
-    bytes.writeUInt32BE(delta, at + 8)
-    writeUint64(bytes, PUBLISHER_NONE, at + 12)
-    writePackedFields(bytes, at + RECORD_HEADER_BYTES, fields)
-    payload.copy(bytes, at + RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES)
+    const length = packedRecordBytes(payload)
+    writePackedRecord(this.#room(length), this.#at, { topic, delta }, fields, payload)
     this.#at += length
-    this.#note(ATTRIBUTE.packed | 1)
+    this.#note(PACKED_ATTRIBUTES)
     this.#recordCount += fields.count
   }
 
@@ -452,6 +446,24 @@ export class RecordBatchBuilder {
     }
     return this.#bytes
   }
+}
+
+export const packedRecordBytes = (payload: Buffer): number => RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES + payload.length
+
+export function writePackedRecord(
+  bytes: Buffer,
+  at: number,
+  { topic, delta }: { readonly topic: number; readonly delta: number },
+  fields: PackedFields,
+  payload: Buffer,
+): void {
+  bytes.writeUInt32BE(packedRecordBytes(payload), at)
+  bytes.writeUInt16BE(topic, at + 4)
+  bytes.writeUInt16BE(PACKED_ATTRIBUTES, at + 6)
+  bytes.writeUInt32BE(delta, at + 8)
+  writeUint64(bytes, PUBLISHER_NONE, at + 12)
+  writePackedFields(bytes, at + RECORD_HEADER_BYTES, fields)
+  payload.copy(bytes, at + RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES)
 }
 
 function ownCopy(bytes: Buffer, size: number, room: number): Buffer {

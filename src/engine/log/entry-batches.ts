@@ -80,7 +80,7 @@ export class EntryBatches {
     const stretches: Stretch[] = []
     for (let next = at; next < indexes.length; next++) {
       const index = indexes[next] as number
-      const kept = this.#kept.get(index)
+      const kept = this.#kept.get(index)?.batch
       const stretch = stretches.at(-1)
       if (kept !== undefined) {
         found.set(index, kept)

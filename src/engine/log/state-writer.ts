@@ -20,6 +20,8 @@ const LINGER_MS = 20
 const FLUSH_BYTES = 256 * 1024
 /** Bounds one write, and so the time for which building it holds up the loop. */
 const WRITE_BYTES_MAX = 256 * 1024
+/** What a packed batch counts for in a write: it stays in the Raft log, and only its place is stored. */
+const PACKED_BYTES_MAX = 2048
 /** The last positions of topics are stored again after this many runs: what is left for a start to work out is bounded by it. */
 const TOPIC_SAVE_RUNS = 2048
 
@@ -205,7 +207,7 @@ export class StateWriter {
     let bytes = 0
     let count = 0
     for (const entry of this.#queue) {
-      bytes += sizeOf(entry)
+      bytes += entry.batch?.hasPacked === true ? Math.min(sizeOf(entry), PACKED_BYTES_MAX) : sizeOf(entry)
       if (count > 0 && bytes > WRITE_BYTES_MAX) break
       count++
     }

@@ -6,8 +6,8 @@ import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { ClusterStanding } from '#contract/client/cluster-standing'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
+import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { NONE } from '../record/kafka-batch.ts'
@@ -50,11 +50,17 @@ export interface ProduceParts {
 interface Entry {
   readonly name: string
   readonly index: number
-  readonly batch: Buffer
+  /** In the request, and from its append on in the copy that the log has. */
+  batch: Buffer
   /** Known before the batch is looked at. */
   refusal: BatchRefusal | undefined
   /** What the client is told if it is answered now. */
   result: Result
+}
+
+interface TopicEntries {
+  readonly name: string
+  readonly entries: readonly Entry[]
 }
 
 interface Connection {
@@ -74,7 +80,6 @@ const EMPTY = Buffer.alloc(0)
 export class ProduceService {
   readonly #parts: ProduceParts
   readonly #connections = new WeakMap<Caller, Connection>()
-  readonly #builder = new RecordBatchBuilder()
   readonly #messages: Counter
   readonly #bytes: Counter
   readonly #refused: Counter
@@ -90,9 +95,13 @@ export class ProduceService {
     )
   }
 
-  async answer(request: Request, call: Call): Promise<Response | undefined> {
+  /** The request is not kept while its batches are written: it would grow old, and only a full collection would free its memory (D-837). */
+  answer(request: Request, call: Call): Promise<Response | undefined> {
+    return this.#answer(entriesOf(request, call.caller), { acks: request.acks, timeoutMs: request.timeoutMs }, call)
+  }
+
+  async #answer(byTopic: readonly TopicEntries[], request: Pick<Request, 'acks' | 'timeoutMs'>, call: Call): Promise<Response | undefined> {
     const { ports } = this.#parts
-    const byTopic = entriesOf(request, call.caller)
     const entries = byTopic.flatMap((topic) => topic.entries)
     let expire = (): void => {}
     const expired = new Promise<void>((resolve) => {
@@ -177,8 +186,9 @@ export class ProduceService {
     if (topic === undefined || log === undefined) return NO_LOG
     const fields = admitBatch(ports, batch, topic.rules, version)
     if (fields instanceof BatchRefusal) return fields
-    this.#builder.appendPacked(this.#builder.topic(topic.name), fields, batch)
-    store.append(log, this.#builder.build(), (outcome) => {
+    const packed = packedBatch(topic.name, fields, batch)
+    entry.batch = packed.bytes.subarray(packed.recordsEnd - batch.length, packed.recordsEnd)
+    store.append(log, packed, (outcome) => {
       if (outcome.kind === 'appended') this.#stored(entry, topic, log, fields, outcome.basePosition)
       else this.#refuse(entry, refusalOf(outcome), caller)
       done()
@@ -240,7 +250,7 @@ function refusalOfTopic(name: string, acks: number, { rights }: Caller): BatchRe
   return rights.mayWrite(name) ? undefined : NOT_ALLOWED
 }
 
-function entriesOf({ acks, topics }: Request, caller: Caller): readonly { readonly name: string; readonly entries: readonly Entry[] }[] {
+function entriesOf({ acks, topics }: Request, caller: Caller): readonly TopicEntries[] {
   return topics.map(({ name, partitions }) => {
     const refusal = refusalOfTopic(name, acks, caller)
     const entries = partitions.map(({ index, records }) => ({

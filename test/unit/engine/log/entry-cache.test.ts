@@ -20,7 +20,7 @@ test('M8: a small batch does not hold the buffer of the read that it was in', ()
   bytes.copy(read, 1000)
   const shelf: EntryShelf = new Map()
   new EntryCache(10_000).keep(shelf, 7, RecordBatch.parse(read.subarray(1000, 1000 + bytes.length)))
-  const kept = shelf.get(7)
+  const kept = shelf.get(7)?.batch
   assert.deepEqual(kept?.bytes, bytes)
   assert.equal(kept?.bytes.buffer.byteLength, bytes.length)
 })

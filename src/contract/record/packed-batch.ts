@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+// A batch of one packed record. Its size is known beforehand, so the payload is copied once, where the builder would copy it twice.
+import { crc32c } from '#base/crc32c'
+import { AT, BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
+import type { PackedFields } from './packed-record.ts'
+import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, packedRecordBytes, RecordBatch, writePackedRecord } from './record-batch.ts'
+
+export function packedBatch(topic: string, fields: PackedFields, payload: Buffer): RecordBatch {
+  const topicBytes = Buffer.byteLength(topic)
+  const recordsEnd = BATCH_HEADER_BYTES + packedRecordBytes(payload)
+  const length = recordsEnd + 2 + topicBytes
+  const bytes = Buffer.allocUnsafeSlow(length + ENTRY_ROOM_BYTES).subarray(0, length)
+  writePackedRecord(bytes, BATCH_HEADER_BYTES, { topic: 0, delta: 0 }, fields, payload)
+  bytes.writeUInt16BE(topicBytes, recordsEnd)
+  bytes.write(topic, recordsEnd + 2, 'utf8')
+  writeBatchHeader(bytes, { attributes: PACKED_ATTRIBUTES, qosMax: 1, topicCount: 1, recordCount: fields.count }, recordsEnd)
+  bytes.writeUInt32BE(crc32c(bytes, 0, AT.checked), AT.crc)
+  return new RecordBatch(bytes, [topic], ENTRY_ROOM_BYTES)
+}
