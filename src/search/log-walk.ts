@@ -18,7 +18,9 @@ export interface Slice {
 
 /** Reading and copying so much holds the event loop for a few milliseconds. */
 const SLICE_BYTES = 128 * 1024
-/** `positionAt` and the times of stored records are each up to a tenth of a second early. The end is looked for so much later, and the sieve is exact. */
+/** A stored record may have the time of a neighbour, which is up to so much earlier. */
+const TIME_EARLY_MS_MAX = 100
+/** The end is looked for so much later, so that the first guess is mostly right. The sieve leaves out what is too late. */
 const END_MARGIN_MS = 1000
 /** Positions of the first slice of a backward walk. */
 const SPAN_FIRST = 256
@@ -64,9 +66,25 @@ export class LogWalk {
     return Math.max(fromOffset, this.#source.extent(id).first, fromMs === 0 ? 0 : await this.#source.positionAt(id, fromMs))
   }
 
+  /** `positionAt` is made for where to begin, and being early does no harm there. As an end it is checked, and corrected by halving. */
   async #end(): Promise<Position> {
     const { toMs } = this.#range
-    return Number.isFinite(toMs) ? await this.#source.positionAt(this.log.id, toMs + END_MARGIN_MS) : this.#source.extent(this.log.id).end
+    let late = this.#source.extent(this.log.id).end
+    if (!Number.isFinite(toMs)) return late
+    let early = await this.#source.positionAt(this.log.id, toMs + END_MARGIN_MS)
+    if (early >= late || (await this.#isPastRange(early))) return early
+    while (early + 1 < late) {
+      const middle = Math.floor((early + late) / 2)
+      if (await this.#isPastRange(middle)) late = middle
+      else early = middle
+    }
+    return late
+  }
+
+  /** True only when no record from this position on is in the range. */
+  async #isPastRange(from: Position): Promise<boolean> {
+    const { batches, atEnd } = await this.#source.read({ log: this.log.id, from, filters: ['#', this.#filter], bytesMax: 1, recordsMax: 1 })
+    return batches[0] === undefined ? atEnd : batches[0].appendTimeMs >= this.#range.toMs + TIME_EARLY_MS_MAX
   }
 
   async #from(from: Position, end: Position): Promise<Slice> {

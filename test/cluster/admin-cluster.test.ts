@@ -177,7 +177,8 @@ it('messages, topics, retained messages and shared groups are listed once, which
   await worker.subscribeAsync('$share/press/orders/#', { qos: 1 })
   await change(2, '/publish', 'POST', { topic: 'things/1', payload: 'kept', qos: 1, retain: true })
   for (const node of NODES) {
-    for (const path of ['/messages?topic=things/%23', '/topics?filter=things/%23', '/retained?topic=things/%23', '/shared-groups'])
+    const search = '/messages?topic=things/%23&to=now%2B1m&where=payload==%22kept%22'
+    for (const path of [search, '/messages?topic=things/%23', '/topics?filter=things/%23', '/retained?topic=things/%23', '/shared-groups'])
       await until(
         () => get<Page<unknown>>(node, path),
         ({ data }) => data.length === 1,

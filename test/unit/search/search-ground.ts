@@ -20,6 +20,8 @@ const LOOKED_MAX = 300
 export class MemoryLogs {
   readonly records: Stored[][] = []
   reads = 0
+  /** By how much `positionAt` is early. */
+  earlyMs = 100
   /** Awaited by each read. */
   beforeRead: (request: ReadRequest) => Promise<void> | void = () => {}
 
@@ -36,9 +38,8 @@ export class MemoryLogs {
     return { first: 0, end: this.records[log]?.length ?? 0 }
   }
 
-  /** As early as the contract allows. */
   async positionAt(log: number, timeMs: number): Promise<number> {
-    return this.records[log]?.find((record) => record.timeMs >= timeMs - 100)?.offset ?? this.extent(log).end
+    return this.records[log]?.find((record) => record.timeMs >= timeMs - this.earlyMs)?.offset ?? this.extent(log).end
   }
 
   async read(request: ReadRequest): Promise<ReadResult> {

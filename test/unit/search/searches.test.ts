@@ -76,6 +76,7 @@ describe('a search for messages', () => {
       const random = new Seeded(seed)
       const { logs, find } = open(isCut ? 1 : undefined)
       fillAtRandom(logs, random)
+      if (seed > 6) logs.earlyMs = 9000
       const range = { fromMs: random.below(5000), toMs: 15_000 + random.below(20_000), fromOffset: random.below(50), isNewestFirst }
       const [least, limit] = random.pick([
         [97, 5],
