@@ -116,4 +116,13 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     from: 'Math.floor(agreedMs) : machineMs',
     to: 'machineMs : machineMs',
   },
+  {
+    ...told,
+    story: 'as soon as SUBACK',
+    name: 'suback-leaves-before-other-nodes-know-the-filter',
+    rule: 'Q15',
+    file: 'src/engine/cluster/engine-cluster.js',
+    from: 'this.#passing.known(), ',
+    to: '',
+  },
 ]
