@@ -1,24 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads entries of a log that its core has in memory no more, for replicas that are behind.
 import { errorOf } from '#base/error'
+import { hasVote } from './core/conf-change.ts'
 import type { EntryLoad, RaftCore } from './core/raft-core.ts'
 import type { GroupOptions } from './group-options.ts'
 import type { ReadLog } from './log-store.ts'
 
+/** Entries of one message to a learner. What clients write waits behind it, in the loops of both nodes and for the disk. */
+const PIECE_BYTES = 256 * 1024
+
+type LoadOptions = Pick<GroupOptions, 'id' | 'limits' | 'link' | 'crash'>
+
 export class EntryLoads {
   readonly #store: ReadLog
-  readonly #options: Pick<GroupOptions, 'id' | 'limits' | 'crash'>
+  readonly #options: LoadOptions
   readonly #applier: { readonly isHalted: boolean }
   readonly #loaded: (core: RaftCore) => void
   #count = 0
 
   /** `loaded` is told when a core has got what it asked for, unless the group is halted by then. */
-  constructor(
-    store: ReadLog,
-    options: Pick<GroupOptions, 'id' | 'limits' | 'crash'>,
-    applier: { readonly isHalted: boolean },
-    loaded: (core: RaftCore) => void,
-  ) {
+  constructor(store: ReadLog, options: LoadOptions, applier: { readonly isHalted: boolean }, loaded: (core: RaftCore) => void) {
     this.#store = store
     this.#options = options
     this.#applier = applier
@@ -29,17 +30,26 @@ export class EntryLoads {
     return this.#count === 0
   }
 
+  /** A voter that is behind gets its entries at once, since the next failure may need it. A learner gets them at a pace. */
   begin(core: RaftCore, { to, from, end }: EntryLoad): void {
-    const { id, limits, crash } = this.#options
+    const { id, limits, link, crash } = this.#options
+    const isPaced = link !== undefined && !hasVote(core.conf, to)
     this.#count++
     this.#store
-      .read(id, from, end, limits.messageBytesMax)
+      .read(id, from, end, isPaced ? Math.min(PIECE_BYTES, limits.messageBytesMax) : limits.messageBytesMax)
       .then(
         (entries) => {
           this.#count--
-          if (this.#applier.isHalted) return
-          core.loaded(to, entries)
-          this.#loaded(core)
+          const send = (): void => {
+            if (this.#applier.isHalted) return
+            core.loaded(to, entries)
+            this.#loaded(core)
+          }
+          if (!isPaced) return send()
+          const bytes = entries.reduce((sum, { data }) => sum + data.length, 0)
+          link.pace({ to, bytes, senders: core.conf.voters.length, send })
+          // A group that is stopping waits for the store to be idle, not for the pace.
+          if (!this.#applier.isHalted) this.#loaded(core)
         },
         (error: unknown) => crash(errorOf(error)),
       )

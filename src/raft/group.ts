@@ -243,12 +243,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   /** Gives everything that may leave now to the link. */
   emit(): void {
     const core = this.#restored
-    const link = must(this.#peers, 'only a group with peers has output').link
+    const peers = must(this.#peers, 'only a group with peers has output')
     if (!core.hasOutput()) return
     const { messages, loads, snapshotsTo } = core.takeOutput()
-    for (const message of messages) link.send(message.to, { kind: 'consensus', group: this.id, message })
+    for (const message of messages) peers.send(message, core.conf)
     for (const load of loads) this.#loads.begin(core, load)
-    for (const to of snapshotsTo) link.sendSnapshot(to)
+    for (const to of snapshotsTo) peers.link.sendSnapshot(to)
   }
 
   collect(): Ready | undefined {
@@ -277,7 +277,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
       this.#installation?.done()
     }
     for (const message of ready.messagesAfterPersist) {
-      if (message.to !== this.#options.node) this.#peers?.link.send(message.to, { kind: 'consensus', group: this.id, message })
+      if (message.to !== this.#options.node) this.#peers?.send(message, core.conf)
     }
     this.#touch(core)
   }

@@ -128,8 +128,7 @@ export class RaftHost implements Component {
     this.#nodeId = options.nodeId
     this.#tickMs = options.tickMs ?? TICK_MS
     this.#timing = options.timing ?? TIMING
-    this.#hub =
-      transport === undefined ? undefined : new PeerHub({ nodeId: this.#nodeId, transport, disk: ports.disk, logger: this.#ports.logger })
+    this.#hub = transport === undefined ? undefined : new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport })
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
     this.#lateGroupsFrom = options.lateGroupsFrom ?? Number.POSITIVE_INFINITY
@@ -349,7 +348,8 @@ export class RaftHost implements Component {
 
   #lane(name: string, store: LogStore, bytesMax: number): Lane {
     const { writeBytesMax } = this.#limits
-    return new Lane(store, this.#ports, { name, bytesMax, writeBytesMax, crash: (reason) => this.#crash(reason) })
+    const onWritten = name === 'ephemeral' ? undefined : this.#hub?.pace.written
+    return new Lane(store, this.#ports, { name, bytesMax, writeBytesMax, onWritten, crash: (reason) => this.#crash(reason) })
   }
 
   #laneOf(kind: StoreKind): Lane {

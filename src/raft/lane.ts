@@ -14,6 +14,8 @@ export interface LaneOptions {
   readonly bytesMax: number
   /** Entries of one write, over all groups; one group more may go over it. */
   readonly writeBytesMax: number
+  /** Told the bytes of entries of each write. */
+  readonly onWritten?: ((bytes: number) => void) | undefined
   readonly crash: (reason: Error) => void
 }
 
@@ -33,7 +35,10 @@ export class Lane {
     this.name = name
     this.store = store
     this.reclaimer = new LogReclaimer(store, ports.logger, ports.probe, { bytesMax, group: (id) => this.groups.get(id), crash })
-    const onWritten = (bytes: number): void => this.reclaimer.onWritten(bytes)
+    const onWritten = (bytes: number): void => {
+      this.reclaimer.onWritten(bytes)
+      options.onWritten?.(bytes)
+    }
     this.pipeline = new WritePipeline(store, ports.clock, ports.metrics, { name, writeBytesMax, onWritten, crash })
   }
 

@@ -48,6 +48,8 @@ export const isJoint = (conf: ConfState): boolean => conf.outgoing.length > 0
 /** Everybody, once, ascending. */
 export const membersOf = (conf: ConfState): readonly NodeId[] => ascending(new Set([...conf.voters, ...conf.learners, ...conf.outgoing]))
 
+export const hasVote = (conf: ConfState, node: NodeId): boolean => conf.voters.includes(node) || conf.outgoing.includes(node)
+
 /** The configuration after a change; undefined when it cannot be made, or changes nothing. */
 export function changedConf(conf: ConfState, change: ConfChange): ConfState | undefined {
   if (change.length === 0) return isJoint(conf) ? leftJoint(conf) : undefined

@@ -159,8 +159,8 @@ export class RaftLog {
   }
 
   /** Entries from `from` on, which are in memory: one, and then at most `bytesMax` of them. */
-  heldEntries(from: LogIndex, bytesMax: number): readonly Entry[] {
-    return this.#window.slice(from, this.#pageEnd(from, this.#lastIndex + 1, bytesMax))
+  heldEntries(from: LogIndex, bytesMax: number, last = this.#lastIndex): readonly Entry[] {
+    return this.#window.slice(from, this.#pageEnd(from, last + 1, bytesMax))
   }
 
   /** The entries to write next. Each is given out once. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The leader's work: knows what each replica has made durable, from that what is committed, and sends everyone what they lack (R20-R24).
 import { assert, must } from '#base/assert'
+import { isBrokerNode } from '#base/broker-node'
 import { membersOf } from './conf-change.ts'
 import { entryCostBytes, type RaftLog } from './log.ts'
 import { AcknowledgedMarks } from './log-lost.ts'
@@ -237,24 +238,34 @@ export class Replication {
 
   #sendWhatIsDue(to: NodeId, progress: Progress): void {
     const { log, limits, outbox } = this.#options
+    const last = this.#lastDue(to)
     while (!progress.isPaused) {
       const { next } = progress
       if (next <= log.start.index || this.#isStranger(to, next) || this.#isFarBehind(to, next)) {
         this.#startSnapshot(to, progress)
         return
       }
-      const hasNews = next <= log.lastIndex && !progress.isFull(limits)
+      const hasNews = next <= last && !progress.isFull(limits)
       // A probe asks first and reads later: what it asks for may turn out not to be needed.
       if (hasNews && next < log.heldFrom && progress.state === 'replicate') {
         progress.startLoad()
-        outbox.load({ to, from: next, end: Math.min(log.heldFrom, log.lastIndex + 1) })
+        outbox.load({ to, from: next, end: Math.min(log.heldFrom, last + 1) })
         return
       }
-      const entries = hasNews && next >= log.heldFrom ? log.heldEntries(next, limits.messageBytesMax) : NO_ENTRIES
+      const entries = hasNews && next >= log.heldFrom ? log.heldEntries(next, limits.messageBytesMax, last) : NO_ENTRIES
       if (entries.length === 0 && !progress.owesNews(log.commit)) return
       this.#send(to, progress, entries)
       if (entries.length === 0) return
     }
+  }
+
+  /**
+   * The last entry that a replica is to be sent now. A broker node has no vote and no disk, so it can do nothing with an entry that is not committed: one message brings
+   * both the entry and its commit. Larger amounts go ahead all the same, since they may have left memory once they are applied.
+   */
+  #lastDue(to: NodeId): LogIndex {
+    const { log, limits } = this.#options
+    return isBrokerNode(to) && log.uncommittedBytes <= limits.messageBytesMax ? log.commit : log.lastIndex
   }
 
   /**

@@ -2,11 +2,23 @@
 // A group's dealings with its other replicas that are not consensus: forwards what only the leader can do, answers what followers ask of it, and
 // compares states.
 import type { PlatformError } from '#base/error'
-import type { Entry, GroupId, LogIndex, NodeId } from '../core/message.ts'
+import { hasVote } from '../core/conf-change.ts'
+import {
+  type ConfState,
+  type Entry,
+  type GroupId,
+  INDEX_NONE,
+  type LogIndex,
+  type Message,
+  type NodeId,
+  TERM_NONE,
+  type Term,
+} from '../core/message.ts'
 import type { PendingProposals, ProposalWaiter } from '../pending-proposals.ts'
 import type { ReadWaiters } from '../read-waiters.ts'
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, PeerRefusal, ProposeRequest, ProposeResponse, ReadResponse, RequestNumber } from '../wire/peer-message.ts'
+import type { CatchUpPiece } from './catch-up-pace.ts'
 import { Forwarder } from './forwarder.ts'
 import { StateHashes } from './state-hashes.ts'
 
@@ -15,6 +27,10 @@ export interface PeerLink {
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
   send(to: NodeId, message: PeerMessage): void
+  /** For what nobody waits for: it leaves with other messages to that node, or after a few milliseconds. */
+  sendSoon(to: NodeId, message: PeerMessage): void
+  /** Has old entries sent to a learner when it is their turn. */
+  pace(piece: CatchUpPiece): void
   sendSnapshot(to: NodeId): void
   /** Replaces the state by the snapshot that was received. */
   install(): Promise<void>
@@ -52,6 +68,9 @@ export class GroupPeers {
   readonly #hashes: StateHashes
   /** The latest command that each node has handed over. */
   readonly #lastProposed = new Map<NodeId, RequestNumber>()
+  /** The last acknowledgement that said anything new. */
+  #acknowledgedTerm: Term = TERM_NONE
+  #acknowledgedIndex: LogIndex = INDEX_NONE
 
   constructor(options: GroupPeersOptions) {
     const { group, machine, link, proposals, answerTicks, requestsMax, random } = options
@@ -70,6 +89,21 @@ export class GroupPeers {
   /** Ticks so far. */
   get now(): number {
     return this.#forwarder.now
+  }
+
+  /** Sends a message of the core. No commit waits for the acknowledgement of a learner, or for one that is repeated in answer to the news of a commit. */
+  send(message: Message, conf: ConfState): void {
+    const wrapped: PeerMessage = { kind: 'consensus', group: this.#options.group, message }
+    if (message.kind === 'appendResponse' && !message.rejected) {
+      const isRepeated = message.term === this.#acknowledgedTerm && message.index <= this.#acknowledgedIndex
+      if (isRepeated || !hasVote(conf, message.from)) {
+        this.link.sendSoon(message.to, wrapped)
+        return
+      }
+      this.#acknowledgedTerm = message.term
+      this.#acknowledgedIndex = message.index
+    }
+    this.link.send(message.to, wrapped)
   }
 
   propose(leader: NodeId, data: Buffer, waiter: ProposalWaiter): void {

@@ -2,6 +2,7 @@
 // What this node says to the others in one turn: collected by peer and class of traffic, and sent as one frame each, so that the heartbeats of all
 // groups to a peer cost one frame (M5).
 import { assertNever } from '#base/assert'
+import type { Clock, Timer } from '#base/port/clock'
 import type { PeerTransport, TrafficClass } from '#base/port/peer-transport'
 import type { NodeId } from '../core/message.ts'
 import { encodeFrame } from '../wire/message-codec.ts'
@@ -9,6 +10,11 @@ import type { PeerMessage } from '../wire/peer-message.ts'
 
 /** A frame is closed at about this size, so that no receiver is held up by one. */
 const FRAME_BYTES = 1 << 20
+
+/** A message that nobody waits for goes with the next frame to its peer, and after this time at the latest. */
+const HELD_MS_MAX = 20
+/** Half of what a leader sends ahead of acknowledgements, so that it never stops for those that are held. */
+const HELD_MAX = 32
 
 interface Envelope {
   messages: PeerMessage[]
@@ -19,9 +25,31 @@ export class Outbox {
   readonly #transport: PeerTransport
   readonly #control = new Map<NodeId, Envelope>()
   readonly #append = new Map<NodeId, Envelope>()
+  readonly #clock: Clock
+  readonly #held = new Map<NodeId, PeerMessage[]>()
+  #timer: Timer | undefined
 
-  constructor(transport: PeerTransport) {
+  constructor(transport: PeerTransport, clock: Clock) {
     this.#transport = transport
+    this.#clock = clock
+  }
+
+  /** For a message without entries that is not worth a frame of its own. It keeps its place among the others of its class. */
+  hold(to: NodeId, message: PeerMessage): void {
+    const held = this.#held.get(to)
+    if (this.#control.has(to) || (held?.length ?? 0) >= HELD_MAX) this.push(to, message)
+    else if (held !== undefined) held.push(message)
+    else {
+      this.#held.set(to, [message])
+      this.#timer ??= this.#clock.after(HELD_MS_MAX, this.#sendHeld)
+    }
+  }
+
+  /** Drops what is held. */
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#held.clear()
   }
 
   push(to: NodeId, message: PeerMessage): void {
@@ -30,7 +58,7 @@ export class Outbox {
     const envelopes = traffic === 'control' ? this.#control : this.#append
     let envelope = envelopes.get(to)
     if (envelope === undefined) {
-      envelope = { messages: [], bytes: 0 }
+      envelope = { messages: traffic === 'control' ? this.#takeHeld(to) : [], bytes: 0 }
       envelopes.set(to, envelope)
     }
     envelope.messages.push(message)
@@ -45,6 +73,17 @@ export class Outbox {
   flush(): void {
     this.#flush('control', this.#control)
     this.#flush('append', this.#append)
+  }
+
+  #takeHeld(to: NodeId): PeerMessage[] {
+    const held = this.#held.get(to) ?? []
+    this.#held.delete(to)
+    return held
+  }
+
+  readonly #sendHeld = (): void => {
+    this.#timer = undefined
+    for (const to of this.#held.keys()) this.#send(to, 'control', { messages: this.#takeHeld(to), bytes: 0 })
   }
 
   #flush(traffic: TrafficClass, envelopes: Map<NodeId, Envelope>): void {

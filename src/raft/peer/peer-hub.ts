@@ -2,6 +2,7 @@
 // Where the groups of this node meet the other nodes: what they send leaves at the end of each job in one frame for each peer and class of traffic,
 // and what arrives goes to its group.
 import { messageOf } from '#base/error'
+import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport, TransportHandler } from '#base/port/peer-transport'
@@ -10,6 +11,7 @@ import type { GroupId, LogStart, NodeId } from '../core/message.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { decodeFrame } from '../wire/message-codec.ts'
 import type { PeerMessage } from '../wire/peer-message.ts'
+import { CatchUpPace } from './catch-up-pace.ts'
 import type { PeerLink } from './group-peers.ts'
 import { Outbox } from './outbox.ts'
 import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
@@ -27,6 +29,7 @@ export interface PeerGroup extends SnapshotGroup {
 export interface PeerHubPorts {
   readonly nodeId: NodeId
   readonly transport: PeerTransport
+  readonly clock: Clock
   readonly disk: Disk
   readonly logger: Logger
 }
@@ -35,6 +38,7 @@ export interface PeerHubPorts {
 const EARLY_GROUPS_MAX = 10_000
 
 export class PeerHub implements TransportHandler {
+  readonly pace: CatchUpPace
   readonly #ports: PeerHubPorts
   readonly #outbox: Outbox
   readonly #snapshots: SnapshotExchange
@@ -49,7 +53,8 @@ export class PeerHub implements TransportHandler {
 
   constructor(ports: PeerHubPorts) {
     this.#ports = ports
-    this.#outbox = new Outbox(ports.transport)
+    this.#outbox = new Outbox(ports.transport, ports.clock)
+    this.pace = new CatchUpPace(ports.clock)
     this.#snapshots = new SnapshotExchange(ports, (id) => this.#groups.get(id))
   }
 
@@ -76,6 +81,16 @@ export class PeerHub implements TransportHandler {
       send: (to, message) => {
         this.#outbox.push(to, message)
         this.#schedule()
+      },
+      sendSoon: (to, message) => {
+        if (!this.#started) return
+        this.#outbox.hold(to, message)
+        this.#schedule()
+      },
+      pace: (piece) => {
+        const group = this.#groups.get(id)
+        // The group may be removed while the piece waits.
+        if (group !== undefined) this.pace.add({ ...piece, send: () => void (this.#groups.get(id) === group && piece.send()) })
       },
       sendSnapshot: (to) => {
         const group = this.#groups.get(id)
@@ -119,6 +134,8 @@ export class PeerHub implements TransportHandler {
 
   stop(): Promise<void> {
     this.#started = false
+    this.#outbox.stop()
+    this.pace.stop()
     return this.#ports.transport.stop()
   }
 

@@ -104,3 +104,35 @@ test('only a refusal of what was sent after an acknowledgement accuses of having
   assert.equal(progress.isAmnesia(5, 8), false)
   assert.equal(progress.isAmnesia(4, 8), true)
 })
+
+test('a broker node gets an entry together with its commit, unless much is uncommitted', () => {
+  const broker = 65_537
+  const start = { index: 0, term: 0, conf: { ...CONF_NONE, voters: [1], learners: [2, broker] } }
+  const log = new RaftLog({ stable: { term: () => 1 }, start, lastIndex: 2, commit: 2, applied: 0 })
+  const outbox = new Outbox()
+  const limits = { ...WIDE_LIMITS, messageBytesMax: 1000 }
+  const replication = new Replication({
+    node: 1,
+    log,
+    membership: new Membership(1, start, 0, []),
+    outbox,
+    limits,
+    skipsAhead: () => false,
+  })
+  const sent = (): readonly string[] => {
+    replication.flush()
+    const { messages } = outbox.take()
+    return messages.map((one) =>
+      one.kind === 'appendRequest' ? `${one.to}: [${one.entries.map(({ index }) => index)}] ${one.commit}` : '',
+    )
+  }
+  replication.begin(4)
+  for (const node of [2, broker]) replication.acknowledge(node, 2)
+  sent()
+  log.append(4, 'normal', Buffer.alloc(10))
+  assert.deepEqual(sent(), ['2: [3] 2'])
+  replication.acknowledge(1, 3)
+  assert.deepEqual(sent(), ['2: [] 3', '65537: [3] 3'])
+  log.append(4, 'normal', Buffer.alloc(2000))
+  assert.deepEqual(sent(), ['2: [4] 3', '65537: [4] 3'])
+})

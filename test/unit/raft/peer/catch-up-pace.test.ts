@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CatchUpPace } from '../../../../src/raft/peer/catch-up-pace.ts'
+import { HandClock } from '../../hand-clock.ts'
+
+const MIB = 1024 * 1024
+
+function openPace() {
+  const clock = new HandClock()
+  const pace = new CatchUpPace(clock)
+  const sentMiB = new Map<number, number>()
+  /** A group that has its next piece as soon as one is sent. */
+  const feed = (to: number, senders: number): void => {
+    const send = (): void => {
+      sentMiB.set(to, (sentMiB.get(to) ?? 0) + 0.25)
+      clock.after(0, () => feed(to, senders))
+    }
+    pace.add({ to, bytes: MIB / 4, senders, send })
+  }
+  return { clock, pace, feed, sentMiB }
+}
+
+test('groups share 32 MiB a second for each learner, and so do the nodes that send to it', () => {
+  const { clock, feed, sentMiB } = openPace()
+  for (let group = 0; group < 3; group++) feed(4, 1)
+  feed(5, 4)
+  clock.pass(999)
+  assert.deepEqual([sentMiB.get(4), sentMiB.get(5)], [32, 8])
+})
+
+test('a learner gains on a log that is written faster than the pace', () => {
+  const { clock, pace, feed, sentMiB } = openPace()
+  feed(4, 4)
+  for (let step = 0; step < 100; step++) {
+    pace.written(MIB)
+    clock.pass(10)
+  }
+  const sent = sentMiB.get(4) ?? 0
+  assert.ok(sent > 100 && sent <= 109, `${sent} MiB were sent while 100 were written`)
+})
+
+test('what was written before a learner came gives it no burst', () => {
+  const { clock, pace, feed, sentMiB } = openPace()
+  pace.written(100 * MIB)
+  feed(4, 1)
+  clock.pass(1)
+  assert.equal(sentMiB.get(4), 0.25)
+})
+
+test('a pace that is stopped sends nothing and leaves no timer', () => {
+  const { clock, pace, feed, sentMiB } = openPace()
+  feed(4, 1)
+  clock.pass(1)
+  pace.stop()
+  feed(5, 1)
+  assert.equal(clock.timerCount, 0)
+  assert.deepEqual([...sentMiB], [[4, 0.25]])
+})
