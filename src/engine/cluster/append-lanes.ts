@@ -6,7 +6,7 @@ import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RpcClient } from '#contract/client/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, NumberedOutcome } from '../log/append-number.ts'
-import { AppendLane } from './append-lane.ts'
+import { AppendLane, type LeaderAnswer } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
 
 /** Stands for the leader of a log that has none. */
@@ -14,6 +14,8 @@ export const NOBODY: NodeId = 0
 
 /** Between two looks at who leads the logs in which something waits. */
 const LOOK_MS = 20
+/** A leader that hands over is followed within milliseconds: a lane that it has refused looks for the next one after 1, 2, 4, 8 and 16 ms. */
+const FIRST_RETRY_MS = 1
 /** A log without a leader for so long refuses what waits for it: publishers must not wait for ever. */
 const PATIENCE_MS = 10_000
 
@@ -34,6 +36,9 @@ export interface AppendLanesOptions {
 interface Route {
   readonly lane: AppendLane
   leader: NodeId
+  /** Until the next early look; from LOOK_MS on there is none. Begins anew when a batch is stored. */
+  retryMs: number
+  retry: Timer | undefined
 }
 
 export class AppendLanes {
@@ -72,6 +77,7 @@ export class AppendLanes {
     const route = this.#routes.get(log)
     this.#routes.delete(log)
     this.#busy.delete(log)
+    route?.retry?.cancel()
     route?.lane.giveUp(Number.POSITIVE_INFINITY, 'removed')
   }
 
@@ -84,6 +90,7 @@ export class AppendLanes {
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
+    for (const { retry } of this.#routes.values()) retry?.cancel()
     this.abandon('stopping')
     for (const stream of this.#streams.values()) stream.close()
   }
@@ -103,18 +110,34 @@ export class AppendLanes {
     const leader = this.#options.leaderOf(log)
     if (leader === route.leader && !route.lane.isHeld) return
     route.leader = leader
-    if (leader === NOBODY) route.lane.hold()
-    else route.lane.begin()
+    if (leader === NOBODY) {
+      route.lane.hold()
+      this.#retrySoon(log, route)
+    } else route.lane.begin()
+  }
+
+  #retrySoon(log: LogId, route: Route): void {
+    if (route.retry !== undefined || route.retryMs >= LOOK_MS || route.lane.isEmpty || this.#isStopped) return
+    route.retry = this.#clock.after(route.retryMs, () => {
+      route.retry = undefined
+      if (!route.lane.isEmpty) this.#direct(log, route)
+    })
+    route.retryMs *= 2
   }
 
   #newRoute(log: LogId): Route {
     const { node, boot, replicaOf } = this.#options
-    const lane = new AppendLane(log, boot, (_log, number, batch, answer) => {
+    const lane: AppendLane = new AppendLane(log, boot, (_log, number, batch, answerLane) => {
       const { leader } = route
+      const answer = (given: LeaderAnswer): void => {
+        answerLane(given)
+        if (given.kind === 'appended') route.retryMs = FIRST_RETRY_MS
+        if (lane.isHeld) this.#retrySoon(log, route)
+      }
       if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, answer)
       else this.#streamTo(leader).append(log, number, batch, answer)
     })
-    const route: Route = { lane, leader: NOBODY }
+    const route: Route = { lane, leader: NOBODY, retryMs: FIRST_RETRY_MS, retry: undefined }
     this.#routes.set(log, route)
     return route
   }

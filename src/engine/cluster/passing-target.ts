@@ -6,6 +6,7 @@ import type { DuplexListener, RpcDuplex } from '#contract/client/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { InterestTable } from '../interest/interest-table.ts'
 import { decodeChange, encodeBatch, encodeWanted } from './passing-wire.ts'
+import { WantedPart } from './wanted-part.ts'
 
 /** What waits for a node that reads slowly. Above it messages are dropped: nobody has stored them, and nobody waits for them. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024
@@ -15,6 +16,7 @@ export class PassingTarget implements DuplexListener {
   /** A filter may be told of twice when a stream begins. */
   readonly #filters = new Set<string>()
   readonly #interest = new InterestTable()
+  readonly #wanted = new WantedPart()
   readonly #dropped: Counter
   readonly #onEnd: (target: PassingTarget) => void
   #queue: Buffer[] = []
@@ -27,9 +29,10 @@ export class PassingTarget implements DuplexListener {
     this.#onEnd = onEnd
   }
 
-  /** Passes the batch on if the node wants one of its topics. */
-  offer(log: LogId, batch: RecordBatch): void {
-    if (!this.#interest.wantsAny(batch.topics)) return
+  /** Passes on what the node wants of a batch. */
+  offer(log: LogId, committed: RecordBatch): void {
+    const batch = this.#wanted.of(committed, this.#interest)
+    if (batch === undefined) return
     if (!this.#isFull) this.#isFull = !this.#stream.write(encodeBatch(log, batch))
     else if (this.#queueBytes + batch.bytes.length > QUEUE_BYTES_MAX) this.#dropped.add(batch.recordCount)
     else {

@@ -62,12 +62,13 @@ export class InterestTable {
     return true
   }
 
+  wants(topic: string): boolean {
+    return this.#answers.get(topic) ?? this.#answer(topic)
+  }
+
   /** Whether any topic of a batch is wanted. */
   wantsAny(topics: readonly string[]): boolean {
-    for (let at = 0; at < topics.length; at++) {
-      const topic = topics[at] as string
-      if (this.#answers.get(topic) ?? this.#answer(topic)) return true
-    }
+    for (let at = 0; at < topics.length; at++) if (this.wants(topics[at] as string)) return true
     return false
   }
 

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Cuts a batch down to the topics that another node wants, so that the work for a message grows with the nodes that want it, and not with all nodes.
+import { must } from '#base/assert'
+import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+
+/** Making a new batch costs more than sending so few bytes. */
+const CUT_BYTES_MIN = 4096
+
+export interface TopicInterest {
+  wants(topic: string): boolean
+  wantsAny(topics: readonly string[]): boolean
+}
+
+export class WantedPart {
+  readonly #builder = new RecordBatchBuilder()
+  readonly #cursor = new RecordCursor()
+
+  /** A batch with all wanted records of `batch` in their order, and maybe others; undefined when none is wanted. Its positions have no gaps, like those of `batch`. */
+  of(batch: RecordBatch, interest: TopicInterest): RecordBatch | undefined {
+    if (!interest.wantsAny(batch.topics)) return undefined
+    if (batch.bytes.length < CUT_BYTES_MIN) return batch
+    const wanted = batch.topics.map((topic) => interest.wants(topic))
+    if (!wanted.includes(false)) return batch
+    const builder = this.#builder
+    const cursor = this.#cursor
+    cursor.reset(batch)
+    for (let hasMore = cursor.next(); hasMore; ) {
+      // Records of one topic mostly follow each other, and are copied together.
+      const { topic, start, position } = cursor
+      let end = start
+      for (; hasMore && cursor.topic === topic; hasMore = cursor.next()) end = cursor.end
+      if (wanted[topic] !== true) continue
+      const index = builder.topic(must(batch.topics[topic], 'a record has a topic of its batch'))
+      builder.copySpan(batch.bytes, start, end, index, builder.recordCount - (position - batch.basePosition))
+    }
+    if (builder.recordCount === 0) return undefined
+    if (batch.qosMax > 0) builder.keep()
+    return builder.build()
+  }
+}
