@@ -4,14 +4,18 @@
 //   node dist/test/bench/joining-engine.js [MESSAGES A SECOND = 500] [MiB STORED BEFORE = 64]
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
-import { done, picture } from '../cluster/operator-command.ts'
+import { done } from '../cluster/operator-command.ts'
 import { Publisher } from '../cluster/publisher.ts'
 import { RawClient } from '../cluster/raw-client.ts'
 
 const BEFORE_MS = 20_000
 const PAYLOAD = Buffer.alloc(200, 'x')
 const TOPICS = 16
+/** Of the eight logs, which have three voters each. */
+const VOTES = 6
+const LEADS = 2
 
 const [rate = 500, storedMiB = 64] = process.argv.slice(2).map(Number)
 const endings: (() => Promise<void> | void)[] = []
@@ -45,26 +49,39 @@ const timer = setInterval(() => {
   }
 }, 2)
 
+let usualMs: number | undefined
+
+/** Of the acknowledgements since the list was last emptied. */
 function tell(when: string): void {
-  const sorted = waits.sort((a, b) => a - b)
-  const part = (share: number): string => (sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0).toFixed(1)
-  process.stdout.write(`${when}: ${sorted.length} acknowledgements, median ${part(0.5)} ms, p99 ${part(0.99)} ms, longest ${part(1)} ms\n`)
-  waits = []
+  const sorted = [...waits].sort((a, b) => a - b)
+  const part = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
+  usualMs ??= part(0.99)
+  const p99 = `p99 ${part(0.99).toFixed(1)} ms (${(part(0.99) / usualMs).toFixed(1)} times)`
+  console.log(`${when}: ${sorted.length} acknowledgements, median ${part(0.5).toFixed(1)} ms, ${p99}, longest ${part(1).toFixed(1)} ms`)
+}
+
+/** Asks from this process: a command that is started twice a second would take half a core from the nodes. */
+async function untilLogs(count: number, isCounted: (log: MetaGroupStatus) => boolean): Promise<void> {
+  while ((await cluster.status(1)).filter((group) => group.votesMax > 0 && isCounted(group)).length < count) await sleep(500)
 }
 
 await sleep(2_000)
 waits = []
 await sleep(BEFORE_MS)
 tell('three engines')
+waits = []
 const joinedMs = performance.now()
+const since = (): string => `${((performance.now() - joinedMs) / 1000).toFixed(0)} s`
 const joiner = await cluster.spawnJoiner(4, 1)
 await done(cluster.ctl('add', '4', cluster.addressOf(4)))
 await joiner.untilReady()
 await done(cluster.ctl('promote', '4', '--timeout', '120s'))
-const votes = async (): Promise<number> =>
-  (await picture(cluster)).groups.filter(({ votesMax, voters }) => votesMax > 0 && voters.includes(4)).length
-while ((await votes()) < 6) await sleep(500)
-tell(`while the fourth joins, until it votes in its share of the logs (${((performance.now() - joinedMs) / 1000).toFixed(0)} s)`)
+tell(`from the start of the fourth until it is promoted (${since()})`)
+await untilLogs(VOTES, ({ voters }) => voters.includes(4))
+tell(`from its start until it votes in its share of the logs (${since()})`)
+await untilLogs(LEADS, ({ leader }) => leader === 4)
+tell(`from its start until it leads its share too (${since()})`)
+waits = []
 await sleep(BEFORE_MS)
 tell('four engines')
 clearInterval(timer)

@@ -80,6 +80,11 @@ export class LoadClient {
     this.#socket.write(Buffer.concat(encoded))
   }
 
+  /** Publishes with QoS 1, and does not wait for acknowledgements. */
+  publishAhead(messages: Iterable<LoadMessage>): void {
+    this.#socket.write(Buffer.concat(Array.from(messages, (message) => this.#numbered(message, false))))
+  }
+
   /** Publishes with QoS 1, `window` ahead of the acknowledgements; resolves when all are acknowledged. */
   async publish(messages: Iterable<LoadMessage>, options: { readonly window?: number; readonly retain?: boolean } = {}): Promise<number> {
     const { window = 1000, retain = false } = options
@@ -92,14 +97,12 @@ export class LoadClient {
       pending = []
       bytes = 0
     }
-    for (const { topic, payload } of messages) {
+    for (const message of messages) {
       if (sent - (this.acknowledged - before) >= window) {
         flush()
         await this.until(() => sent - (this.acknowledged - before) <= window / 2)
       }
-      this.#packetId = (this.#packetId % PACKET_IDS) + 1
-      const id = Buffer.from([this.#packetId >> 8, this.#packetId & 0xff])
-      const encoded = packet(retain ? 0x33 : 0x32, Buffer.concat([text(topic), id, payload]))
+      const encoded = this.#numbered(message, retain)
       pending.push(encoded)
       bytes += encoded.length
       sent++
@@ -135,6 +138,12 @@ export class LoadClient {
   async until(done: () => boolean): Promise<void> {
     if (!done()) await new Promise<void>((resolve) => this.#waiters.push({ done, resolve }))
     if (!done()) throw new Error('the connection was closed by the server')
+  }
+
+  #numbered({ topic, payload }: LoadMessage, retain: boolean): Buffer {
+    this.#packetId = (this.#packetId % PACKET_IDS) + 1
+    const id = Buffer.from([this.#packetId >> 8, this.#packetId & 0xff])
+    return packet(retain ? 0x33 : 0x32, Buffer.concat([text(topic), id, payload]))
   }
 
   #wake(): void {
