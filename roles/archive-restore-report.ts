@@ -42,7 +42,7 @@ export function reportRestore(
 ): RestoreReport {
   const time = newest?.head.createdAt
   const unpacked = logs.flatMap(({ log, unpacked }) =>
-    unpacked.map(({ archive, from, to }) => `log ${log}: offsets ${from} to ${to - 1} were not yet packed for archive ${archive}`),
+    unpacked.map(({ archive, from, to }) => `log ${log}, ${offsetsText(from, to)}: not yet packed for archive ${archive}`),
   )
   return {
     cluster: owner,
@@ -80,10 +80,12 @@ const lineOf = ({ log, packs, records, newestMs, end }: RestoredLog): LogLine =>
   nextOffset: end,
 })
 
+const offsetsText = (from: number, to: number): string => (to - from === 1 ? `offset ${from}` : `offsets ${from} to ${to - 1}`)
+
 function lossText(loss: PackLoss): string {
   switch (loss.kind) {
     case 'gone':
-      return `log ${loss.log}: the packs of offsets ${loss.from} to ${loss.to - 1} are not in archive ${loss.archive}: they have expired, or are lost`
+      return `log ${loss.log}, ${offsetsText(loss.from, loss.to)}: packed, but no longer in archive ${loss.archive} (expired or lost)`
     case 'damaged':
       return `archive ${loss.archive}: ${loss.reason}`
     case 'unknown-log':

@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import type { ArchiveRestoreOrder } from '#cli'
 import type { Archive } from '#contract/client/pack-store'
-import { KnownLogs, kindOfLog, type LogKind, RESTORED_INDEX, RestoredLog, searchPacks } from '#engine'
+import { continuesPacks, KnownLogs, kindOfLog, type LogKind, RESTORED_INDEX, RestoredLog, searchPacks } from '#engine'
 import { RestoredMeta } from '#meta'
 import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHashing } from '#runtime'
 import { ConfiguredArchives } from '#storage'
@@ -27,8 +27,10 @@ import { SILENT } from './silent-logger.ts'
 class Survey {
   readonly meta: RestoredMeta
   readonly logs = new KnownLogs()
+  readonly #archives: readonly Archive[]
 
-  constructor(node: number) {
+  constructor(node: number, archives: readonly Archive[]) {
+    this.#archives = archives
     this.meta = new RestoredMeta(node, GROUP)
   }
 
@@ -37,8 +39,8 @@ class Survey {
     this.logs.take(pair)
   }
 
-  owners(): ReadonlySet<string> {
-    return this.logs.owners
+  continues(owner: string): Promise<boolean> {
+    return continuesPacks(this.logs, this.#archives, owner)
   }
 }
 
@@ -60,8 +62,10 @@ export async function restoreFromArchives(
   crash: (reason: Error) => void,
 ): Promise<string> {
   const { config } = loaded
-  if (config.archive.length === 0)
-    throw new PlatformError(ERROR_CODES.configInvalid, 'give the configuration of the node that is to be, with its [[archive]] tables')
+  if (config.archive.length === 0 || !config.roles.includes('engine')) {
+    const text = 'give the configuration of the node that is to be, with its [[archive]] tables and the role engine'
+    throw new PlatformError(ERROR_CODES.configInvalid, text)
+  }
   if (!order.isCheck) requireFirst(config)
   const [clock, random] = [new NodeClock(), new CryptoRandom()]
   const disk = order.isCheck ? undefined : await NodeDisk.open(config.dataPath)
@@ -85,9 +89,9 @@ export async function restoreFromArchives(
 }
 
 async function readPlan(archives: readonly Archive[], wanted: string | undefined, loaded: LoadedConfig): Promise<Plan> {
-  const openSurvey = (): Survey => new Survey(loaded.config.nodeId)
+  const openSurvey = (): Survey => new Survey(loaded.config.nodeId, archives)
   const clusters = await findClusters(archives, wanted, openSurvey)
-  const cluster = chooseCluster(clusters)
+  const cluster = await chooseCluster(clusters)
   const { newest, owner } = cluster
   const config = newest === undefined ? withoutSnapshot(cluster, loaded) : withNumbersOf(newest.head, loaded)
   const { meta, logs: known } = newest?.survey ?? openSurvey()

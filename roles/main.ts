@@ -85,15 +85,9 @@ async function main(command: Command): Promise<void> {
       say('--worker is for processes that a node starts itself: set broker.workers')
       return process.exit(EXIT.usage)
     }
-    case 'restore': {
-      const { checkBackup, restoreNode } = await import('./restore.ts')
-      const work = command.isCheck ? checkBackup(command.backup) : restoreNode(command.backup, load(command), crash)
-      return process.exit(await finished(work))
-    }
+    case 'restore':
     case 'archive-restore':
-      return process.exit(
-        await finished((await import('./archive-restore.ts')).restoreFromArchives(command, load(command), process.env, crash)),
-      )
+      return process.exit(await finished(restore(command)))
     case 'message': {
       const { openMessageShell } = await import('./message-shell.ts')
       const shell = openMessageShell(process)
@@ -103,6 +97,16 @@ async function main(command: Command): Promise<void> {
     default:
       return assertNever(command)
   }
+}
+
+/** Resolves with what is to be said. */
+async function restore(command: Extract<Command, { readonly kind: 'restore' | 'archive-restore' }>): Promise<string> {
+  if (command.kind === 'archive-restore') {
+    const { restoreFromArchives } = await import('./archive-restore.ts')
+    return await restoreFromArchives(command, load(command), process.env, crash)
+  }
+  const { checkBackup, restoreNode } = await import('./restore.ts')
+  return await (command.isCheck ? checkBackup(command.backup) : restoreNode(command.backup, load(command), crash))
 }
 
 /** Prints the hash of a password that is asked for. False when none is given. */

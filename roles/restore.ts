@@ -49,7 +49,7 @@ const shown = (contents: unknown): string => recordText(contents, new NodeClock(
 export function requireFirst({ metaAddrs, nodeId, join }: Config): void {
   const others = metaAddrs.map(({ node }) => node).filter((node) => node !== nodeId)
   if (!join && others.length === 0) return
-  const text = `a backup is restored to one node, which others join later: ${join ? 'set join = false' : `leave node ${others.join(', ')} out of meta_addrs`}`
+  const text = `a cluster is restored to one node, which others join later: ${join ? 'set join = false' : `leave node ${others.join(', ')} out of meta_addrs`}`
   throw new PlatformError(ERROR_CODES.configInvalid, text)
 }
 

@@ -58,6 +58,6 @@ export function composeBackups(
 /** The logs come last: then they end behind every cursor, committed offset and retained message of the metadata. */
 async function* pairsOf({ kv }: Ports, host: RaftHost): AsyncGenerator<readonly KvPair[], void> {
   yield* metaPairs(kv, GROUP, (from, to) => host.catchUp((id) => id >= from && id < to))
-  await host.catchUp((id) => id >= GROUP.log)
-  yield* logTablePairs(kv)
+  const logs = host.groups().flatMap(({ id }) => (id >= GROUP.log ? [id - GROUP.log] : []))
+  yield* logTablePairs(kv, logs, (some) => host.catchUp((id) => some.has(id - GROUP.log)))
 }

@@ -94,15 +94,8 @@ export function composeMember(
   const standing = composeController(ports, service, metadata.group, directory, { self: nodeId, others, server, client })
   const leader = (): number => metadata.group.status().leader
   const time = new TimeCouncil(clock, ports.logger, { server, client }, { self: nodeId, leader, others })
-  const side = {
-    standing,
-    sessionWatch: service.sessionWatch,
-    delayedWatch: service.delayedWatch,
-    server,
-    client,
-    others,
-    isAlone: () => worker?.isAlone === true,
-  }
+  const { sessionWatch, delayedWatch } = service
+  const side = { standing, sessionWatch, delayedWatch, server, client, others, isAlone: () => worker?.isAlone === true }
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }

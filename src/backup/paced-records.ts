@@ -20,20 +20,19 @@ export async function* pairRecords(
   const pace = new Pace(clock)
   let pairs: KvPair[] = []
   let bytes = 0
-  for await (const page of pages) {
+  for await (const page of pages)
     for (const pair of page) {
       census.count(pair)
       pairs.push(pair)
       bytes += pair.key.length + pair.value.length
+      if (bytes < RECORD_BYTES) continue
+      const record = writer.record('pairs', encodePairs(pairs))
+      pairs = []
+      bytes = 0
+      await pace.rest()
+      yield* record
+      pace.begin()
     }
-    if (bytes < RECORD_BYTES) continue
-    const record = writer.record('pairs', encodePairs(pairs))
-    pairs = []
-    bytes = 0
-    await pace.rest()
-    yield* record
-    pace.begin()
-  }
   yield* writer.record('pairs', encodePairs(pairs))
 }
 

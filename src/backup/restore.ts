@@ -63,7 +63,7 @@ export async function fillEmpty<Result>(disk: Disk, fill: () => Promise<Result>)
 /** Rejects with conflict when the directory has data, other than that of a restore which was broken off. */
 export async function requireEmpty(disk: Disk): Promise<void> {
   if ((await disk.exists(MARKER)) || !(await hasData(disk))) return
-  throw new PlatformError(ERROR_CODES.conflict, `${disk.fullPath('')} holds data already: a backup is restored into an empty data_path`)
+  throw new PlatformError(ERROR_CODES.conflict, `${disk.fullPath('')} holds data already: a restore needs an empty data_path`)
 }
 
 class Restore {

@@ -3,7 +3,6 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
-import { formatRfc3339 } from '#base/rfc3339'
 import type { Archive } from '#contract/client/pack-store'
 import { type BackupHead, decodePairs, readBackup } from '../backup-format.ts'
 import { formatSnapshotName, listOwners, listSnapshots, type StoredSnapshot, snapshotChunks } from './stored-snapshots.ts'
@@ -18,8 +17,8 @@ export interface PlacedSnapshot {
 /** Is shown all pairs of one snapshot. */
 export interface SnapshotSurvey {
   take(pair: KvPair): void
-  /** The clusters that have made the packs which the snapshot lists. */
-  owners(): ReadonlySet<string>
+  /** Whether the snapshot lists the last packs that another cluster has made. */
+  continues(owner: string): Promise<boolean>
 }
 
 /** One of which every byte has been verified. */
@@ -61,19 +60,23 @@ export async function findClusters<Survey extends SnapshotSurvey>(
 
 /**
  * The one cluster that is left when those are passed over which a restored cluster has succeeded. A cluster that went on beside its restored copy has not been succeeded.
- * Throws configInvalid, with a list, when several are left.
+ * Rejects with configInvalid, and a list, when several are left.
  */
-export function chooseCluster<Survey extends SnapshotSurvey>(clusters: readonly FoundCluster<Survey>[]): FoundCluster<Survey> {
-  const [only, ...others] = clusters.filter((cluster) => !clusters.some((other) => succeeds(other, cluster)))
+export async function chooseCluster<Survey extends SnapshotSurvey>(
+  clusters: readonly FoundCluster<Survey>[],
+): Promise<FoundCluster<Survey>> {
+  const left: FoundCluster<Survey>[] = []
+  for (const cluster of clusters) if (!(await isSucceeded(cluster, clusters))) left.push(cluster)
+  const [only, ...others] = left
   if (only !== undefined && others.length === 0) return only
   const lines = clusters.map((cluster) => `\n  ${describeCluster(cluster)}`).join('')
   throw new PlatformError(ERROR_CODES.configInvalid, `several clusters have written here; name one with --cluster:${lines}`)
 }
 
 export function describeCluster({ owner, snapshots, newest }: FoundCluster<unknown>): string {
-  const times = snapshots.map(({ stored }) => formatRfc3339(stored.createdAtMs))
-  const sessions = newest === undefined ? '' : `; ${newest.contents['sessions']} sessions`
-  return `${owner}: ${times.length === 0 ? 'no snapshot' : `snapshots of ${times.join(', ')}`}${sessions}`
+  if (newest === undefined) return `${owner}: no snapshot that can be used`
+  const { head, contents } = newest
+  return `${owner}: snapshots ${snapshots.length}, newest ${head.createdAt}, sessions ${contents['sessions']}`
 }
 
 /** The pairs of a snapshot. Throws dataDamaged, perhaps after some of them. */
@@ -81,9 +84,12 @@ export async function* snapshotPairs({ archive, stored }: PlacedSnapshot): Async
   for await (const { kind, bytes } of readBackup(snapshotChunks(archive.store, stored))) if (kind === 'pairs') yield decodePairs(bytes)
 }
 
-function succeeds(later: FoundCluster<SnapshotSurvey>, earlier: FoundCluster<SnapshotSurvey>): boolean {
-  if (later === earlier || later.newest?.survey.owners().has(earlier.owner) !== true) return false
-  return (earlier.snapshots[0]?.stored.createdAtMs ?? 0) < (later.snapshots.at(-1)?.stored.createdAtMs ?? 0)
+async function isSucceeded(earlier: FoundCluster<unknown>, clusters: readonly FoundCluster<SnapshotSurvey>[]): Promise<boolean> {
+  for (const { owner, snapshots, newest } of clusters) {
+    const isLater = (earlier.snapshots[0]?.stored.createdAtMs ?? 0) < (snapshots.at(-1)?.stored.createdAtMs ?? 0)
+    if (owner !== earlier.owner && isLater && (await newest?.survey.continues(earlier.owner)) === true) return true
+  }
+  return false
 }
 
 /** Those of one archive stay in the order of their numbers; between archives only the time can tell. */

@@ -11,8 +11,10 @@ import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archiv
 import type { Pack } from '../../log/archived/pack.ts'
 import { Series, type SeriesDefinition, type SeriesProgress } from '../../log/archived/series.ts'
 import { decodeState, keysFromLog, LogKeys, logOfKey, topicNameOf } from '../../log/key-layout.ts'
-import { storedLogs } from '../../log/log-removal.ts'
 import { parsePackName } from '../pack-name.ts'
+
+/** To catch up costs a round of heartbeats and a synced write for each log, and there may be thousands. */
+const LOGS_AT_ONCE = 32
 
 export interface KnownSeries {
   readonly definition: SeriesDefinition
@@ -41,15 +43,16 @@ export class KnownLog {
   }
 }
 
-/** The pairs of all logs. The state of each is read after its packs, so its end is not before theirs. */
-export async function* logTablePairs(kv: Kv): AsyncGenerator<readonly KvPair[], void> {
-  for (const log of await storedLogs(kv, 0)) {
-    const keys = new LogKeys(log)
-    yield* pairsOf(kv, new ArchiveKeys(log).all)
-    yield* pairsOf(kv, keys.topics)
-    const wanted = [keys.trim, keys.state]
-    const values = await kv.getMany(wanted)
-    yield values.flatMap((value, at) => (value === undefined ? [] : [{ key: wanted[at] as Buffer, value }]))
+/** `catchUp` resolves when the store has all that was committed to some of the logs. */
+export async function* logTablePairs(
+  kv: Kv,
+  logs: readonly LogId[],
+  catchUp: (logs: ReadonlySet<LogId>) => Promise<void>,
+): AsyncGenerator<readonly KvPair[], void> {
+  for (let at = 0; at < logs.length; at += LOGS_AT_ONCE) {
+    const some = new Set(logs.slice(at, at + LOGS_AT_ONCE))
+    await catchUp(some)
+    for (const log of some) yield* pairsOfLog(kv, log)
   }
 }
 
@@ -105,6 +108,16 @@ export const beginSeries = (definition: SeriesDefinition): KnownSeries => ({
   progress: new Series(0, definition).progress,
   packs: [],
 })
+
+/** The state is read after the packs, so its end is not before theirs. */
+async function* pairsOfLog(kv: Kv, log: LogId): AsyncGenerator<readonly KvPair[], void> {
+  const keys = new LogKeys(log)
+  yield* pairsOf(kv, new ArchiveKeys(log).all)
+  yield* pairsOf(kv, keys.topics)
+  const wanted = [keys.trim, keys.state]
+  const values = await kv.getMany(wanted)
+  yield values.flatMap((value, at) => (value === undefined ? [] : [{ key: wanted[at] as Buffer, value }]))
+}
 
 async function* pairsOf(kv: Kv, range: KvRange): AsyncGenerator<readonly KvPair[], void> {
   const view = kv.iterate(range)

@@ -66,6 +66,19 @@ export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }:
   return { later, losses }
 }
 
+/** Whether a snapshot is of a cluster that was made from the one of this owner, and that one has packed nothing since. Rejects as the stores do. */
+export async function continuesPacks(known: KnownLogs, archives: readonly Place[], owner: string): Promise<boolean> {
+  if (!known.owners.has(owner)) return false
+  for (const { store } of archives)
+    for (const objects of bySeries(await listPacks(store, new Set([owner])))) {
+      const { log, series, to } = objects.reduce((last, pack) => (pack.to > last.to ? pack : last))
+      const listed = known.logs.get(log)?.series.get(series)
+      const hasExpired = listed === undefined ? series < (known.logs.get(log)?.nextSeries ?? 0) : to <= listed.progress.start
+      if (!hasExpired && !listed?.packs.some((pack) => pack.to === to && pack.name.startsWith(packsOf(owner)))) return false
+    }
+  return true
+}
+
 async function listPacks(store: PackStore, owners: ReadonlySet<string>): Promise<readonly ListedPack[]> {
   const listed: ListedPack[] = []
   for (const owner of owners)

@@ -101,11 +101,12 @@ export class PartitionFetch {
     }
   }
 
-  /** Clients know that they have all when their next offset is the end: for a view that is never behind the last message that they can get. */
+  /** Clients know that they have all when their next offset is the end: that is never behind the last message that they can get (D-835, D-954). */
   async ends(): Promise<Ends> {
     const extent = this.#extent
-    if (this.topic.filter === undefined) return extent
     const reached = this.#batches.at(-1)?.end ?? this.offset
+    // The log of a partition ends in a gap when it was restored without its newest messages.
+    if (this.topic.filter === undefined) return this.#next >= extent.end && reached < extent.end ? { ...extent, end: reached } : extent
     const end = this.#next >= extent.end ? reached : Math.max(reached, (await this.#parts.ends.of(this.topic, this.index)).end)
     return { first: Math.min(extent.first, end), end }
   }

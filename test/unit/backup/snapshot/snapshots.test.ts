@@ -72,8 +72,8 @@ class Values implements SnapshotSurvey {
     this.all.push(value.toString('latin1', 0, 20))
   }
 
-  owners(): ReadonlySet<string> {
-    return new Set(this.all.map((value) => value.slice('of '.length)))
+  async continues(owner: string): Promise<boolean> {
+    return this.all.includes(`of ${owner}`)
   }
 }
 

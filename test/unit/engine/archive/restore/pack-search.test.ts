@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KvOperation, KvPair } from '#base/port/kv'
 import { RecordBatchBuilder } from '#contract/record/record-batch'
-import { KnownLogs, RestoredLog, searchPacks } from '#engine'
+import { continuesPacks, KnownLogs, RestoredLog, searchPacks } from '#engine'
 import { NodeClock } from '#runtime'
 import { writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
 import { formatPackName } from '../../../../../src/engine/archive/pack-name.ts'
@@ -53,10 +53,11 @@ class Remains {
     known.of(LOG).end = end
     const found = await searchPacks(known, { archives: [{ name: 'cold', store: this.store }], owner: 'old', hasLog: (log) => log === LOG })
     const restored = new RestoredLog(known.of(LOG))
-    const again = read([...restored.pages()].flat()).of(LOG)
+    const next = read([...restored.pages()].flat())
+    const again = next.of(LOG)
     const series = [...again.series.values()]
     const packs = series.flatMap((one) => one.packs.map(({ from, to }) => `${from}-${to}`))
-    return { ...found, restored, end: again.end, nextSeries: again.nextSeries, progress: series.map((one) => one.progress), packs }
+    return { ...found, restored, next, end: again.end, nextSeries: again.nextSeries, progress: series.map((one) => one.progress), packs }
   }
 }
 
@@ -136,6 +137,18 @@ test('packs in an archive that the configuration lacks stay listed', async () =>
   remains.store.objects.clear()
   const { packs, losses } = await remains.restore(10)
   assert.deepEqual([packs, losses], [['0-10'], [{ kind: 'no-archive', archive: 'other' }]])
+})
+
+test('a restored cluster continues the old one only while that has packed nothing more', async () => {
+  const remains = new Remains()
+  remains.open()
+  await remains.putListed(0, 10)
+  await remains.put(10, 20)
+  const { next } = await remains.restore(10)
+  const continues = (owner: string): Promise<boolean> => continuesPacks(next, [{ name: 'cold', store: remains.store }], owner)
+  assert.deepEqual([await continues('old'), await continues('other')], [true, false])
+  await remains.put(20, 30)
+  assert.equal(await continues('old'), false)
 })
 
 test('an archive that fails ends the search, and is not taken for empty', async () => {

@@ -241,3 +241,16 @@ test('the consumer of a view goes on when retention has passed its offset', asyn
   Object.assign(logs.logs.get(0) ?? {}, { first: 2 })
   assert.deepEqual(offsetsOf(await begin([0])()), [[2]])
 })
+
+test('a partition that ends in a gap, as after a restore, ends for consumers with its last message', async () => {
+  const { clock, logs, begin, produce } = rig()
+  produce(0, 'a', 'b')
+  Object.assign(logs.logs.get(0) ?? {}, { end: 5 })
+  const atGap = begin([2])
+  assert.equal((await begin([0])())?.[0]?.highWatermark, 2)
+  clock.pass(WAIT_MS)
+  assert.equal((await atGap())?.[0]?.highWatermark, 2)
+  produce(0, 'c')
+  const later = await begin([2])()
+  assert.deepEqual([offsetsOf(later), later?.[0]?.highWatermark], [[[5]], 6])
+})
