@@ -13,7 +13,7 @@ export interface StoredObject {
 
 /**
  * Names have up to 255 characters of `a-z 0-9 . _ -` in parts that '/' separates; a name is never used for other bytes. Every call ends within a bounded time, and rejects with a
- * PlatformError only: `unreachable` when time may mend it, `configInvalid` when an operator has to (login, rights, no such bucket). Its message holds no secret.
+ * PlatformError only: `unreachable` when time may mend it, `configInvalid` when an operator has to (login, rights, no such bucket). Its message names the archive, and holds no secret.
  */
 export interface PackStore {
   /** Durable, whole and readable when it resolves. After a rejection the object may be there or not, or come later, but never in part. To repeat the call does no harm. */

@@ -73,7 +73,7 @@ export class ArchiveAccess {
     const key = `${work} ${name}`
     try {
       const archive = this.#archives.get(name)
-      if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, 'this node has no [[archive]] table of that name')
+      if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `this node has no [[archive]] table named '${name}'`)
       const result = await call(archive)
       const isSound = work !== 'reading' || this.#clock.realtime() - (this.#failures.get(key)?.lastMs ?? 0) > READS_SOUND_MS
       if (isSound && this.#failures.delete(key)) this.#logger.log('info', 'an archive works again', { archive: name, work })
@@ -86,7 +86,7 @@ export class ArchiveAccess {
       this.failureCount++
       this.#failures.set(key, { archive: name, work, reason: error.message, sinceMs: known?.sinceMs ?? lastMs, lastMs })
       if (known === undefined) this.#logger.log('warn', 'an archive fails', { archive: name, work, reason: error.message })
-      throw new PlatformError(ERROR_CODES.notReady, `archive '${name}': ${error.message}`, { cause: error })
+      throw new PlatformError(ERROR_CODES.notReady, error.message, { cause: error })
     }
   }
 
@@ -110,7 +110,7 @@ export class ArchiveAccess {
   }
 
   warnings(): readonly string[] {
-    const failing = this.failures.map(({ archive, work, reason }) => `archive '${archive}' fails at ${work}, ${COSTS[work]}: ${reason}`)
+    const failing = this.failures.map(({ work, reason }) => `an archive fails at ${work}, ${COSTS[work]}: ${reason}`)
     return [...failing, ...this.damaged.slice(0, DAMAGED_SHOWN).map(sentenceOf)]
   }
 }

@@ -57,7 +57,7 @@ test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
   await publisher.connect(cluster.process(1).port)
   await publisher.untilAcknowledged(300)
   setAway(true)
-  await untilWarned(all(), /archive 'cold' fails/)
+  await untilWarned(all(), /fails at writing.*'cold'/)
   await cluster.process(3).kill()
   await publisher.untilAcknowledged(publisher.acknowledged.size + 200)
   setAway(false)

@@ -38,7 +38,7 @@ for (const { storage, log } of STORED_LOGS) {
     await one.write(log, MIXED, 30)
     await one.pass(60 * SECOND)
     assert.deepEqual(await one.read(log, ['plant/#']), one.expected(log, 'plant/'))
-    assert.match(one.engine.warnings().join(), /archive 'cold' fails at writing/)
+    assert.match(one.engine.warnings().join(), /fails at writing.*is down/)
     one.cold.isDown = false
     await one.pass(30 * SECOND)
     assert.deepEqual([one.localBytes(log), one.engine.warnings(), one.engine.extent(log).first], [0, [], 0])
@@ -86,7 +86,7 @@ test('an earlier table without an archive keeps its topics out of it', async () 
     await one.read(SEGMENT, ['plant/2', 'office/#']),
     one.expected(SEGMENT).filter(({ topic }) => topic !== 'plant/1'),
   )
-  await assert.rejects(one.read(SEGMENT, ['plant/#']), { code: ERROR_CODES.notReady, message: /archive 'cold'/ })
+  await assert.rejects(one.read(SEGMENT, ['plant/#']), { code: ERROR_CODES.notReady, message: /is down/ })
 })
 
 test('nothing goes, and nothing is archived, while a member of the cluster does not know archives', async () => {
