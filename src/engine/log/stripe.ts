@@ -261,6 +261,8 @@ export class Stripe implements Proposals, AppendOwner {
   /** Any replica may be asked. Resolves when this one has applied it, with whether it has changed anything. */
   async changeArchive(change: ArchiveChange): Promise<boolean> {
     this.#requireOpen()
+    // Followers remove nothing after the mark: at its usual pace their disks would have to hold a minute of records beyond the last pack.
+    if (change.kind === 'extend' && this.#isShared && this.#leading) this.#mark.write()
     return await this.#control.changeArchive(change)
   }
 
