@@ -292,10 +292,14 @@ export class SimDisk implements Disk {
     return this.#capacityBytes === Number.MAX_SAFE_INTEGER ? bytes : Math.min(bytes, this.#free())
   }
 
-  #free(): number {
+  usedBytes(): number {
     let used = 0
     for (const inode of this.#media.names.values()) used += inode.size
-    return Math.max(0, this.#capacityBytes - used)
+    return used
+  }
+
+  #free(): number {
+    return Math.max(0, this.#capacityBytes - this.usedBytes())
   }
 
   #present(path: string, verb: string): SimInode {

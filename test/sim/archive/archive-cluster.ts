@@ -11,7 +11,7 @@ import { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import { EPOCH_MS } from '../clock.ts'
 import { BrokerCluster, type BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
-import { waitUntil } from '../cluster/liveness.ts'
+import { LivenessBroken } from '../cluster/liveness.ts'
 import type { Life } from '../life.ts'
 import { LogCollector } from '../logger.ts'
 import { SimNetwork } from '../network.ts'
@@ -23,7 +23,9 @@ import { PackChecker } from './pack-checker.ts'
 import { ARCHIVE_NAMES } from './topics.ts'
 
 const RETENTION_ROUND_MS = 500
-const MEASURE_MS = 200
+const MEASURE_MS = 500
+const POLL_MS = 500
+const PATIENCE_MS = 150_000
 
 /** Tells of the steps of archiving that have a probe. */
 class StepProbe extends SimProbe {
@@ -96,9 +98,9 @@ export class ArchiveCluster {
   }
 
   /** Runs the world until `left` names nothing. */
-  until(what: string, left: () => readonly string[]): Promise<void> {
-    const describe = (): string => [...left().slice(0, 10), this.nodes.describe()].join('\n  ')
-    return waitUntil(this.world, this.configuration.cluster.host, what, () => left().length === 0, describe)
+  async until(what: string, left: () => readonly string[]): Promise<void> {
+    if (await this.world.reaches(PATIENCE_MS, POLL_MS, () => left().length === 0)) return
+    throw new LivenessBroken([`not within ${PATIENCE_MS} ms: ${what}`, ...left().slice(0, 10), this.nodes.describe()].join('\n  '))
   }
 
   allServe(): Promise<void> {

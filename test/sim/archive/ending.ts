@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The end of a run with archives, when nothing is wrong any more: packing catches up, local copies go, every node reads all that is owed, and the backends keep the listed packs only.
 import { matches } from '#base/topic-filter'
-import type { EngineClient, LogId } from '#contract/client/engine-client'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { EngineService } from '#engine'
 import { decodeChunk } from '../../../src/engine/log/key-layout.ts'
 import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { SimFailure } from '../world.ts'
 import { type ArchiveCluster, machinesOf, rowOf, settingsOf } from './archive-cluster.ts'
+import { isPressed } from './archive-configuration.ts'
 import type { Calls } from './calls.ts'
 import { describe, type Ledger } from './ledger.ts'
 import { ArchiveViolation } from './violation.ts'
@@ -14,6 +16,9 @@ import { ArchiveViolation } from './violation.ts'
 const READ_BYTES = 256 * 1024
 /** A few rounds of retention. */
 const GRACE_MS = 3_000
+
+/** Whether the records of a topic in the chunk that begins at `base` are to leave the disk. */
+type IsLeaving = (topic: string, base: Position) => boolean
 
 export class Ending {
   readonly #cluster: ArchiveCluster
@@ -32,9 +37,16 @@ export class Ending {
     const [program] = cluster.serving().flatMap((node) => node.program ?? [])
     const entries = program === undefined ? [] : await cluster.world.runUntil(settingsOf(program).list())
     const rows = [...entries.map(({ table }) => table), ...cluster.configuration.tables].map(rowOf)
-    const isLeaving = (topic: string): boolean => rows.find(({ filter }) => matches(filter, topic))?.keepLocal !== undefined
+    const isLeaving =
+      ({ archive }: StripeMachine): IsLeaving =>
+      (topic, base) => {
+        const row = rows.find(({ filter }) => matches(filter, topic))
+        // What the leader had given up before the topic got its archive is in no pack, and other replicas keep it as long as they can.
+        const from = isPressed(cluster.configuration.sizes) ? (archive.openSeries(row?.archive ?? '')?.from ?? 0) : 0
+        return row?.keepLocal !== undefined && base >= from
+      }
     await cluster.until('packing catches up', () => this.#each((_node, machine) => unpackedOf(machine)))
-    await cluster.until('local copies go', () => this.#each((node, machine) => copyIn(node, machine, isLeaving)))
+    await cluster.until('local copies go', () => this.#each((node, machine) => copyIn(node, machine, isLeaving(machine))))
     await cluster.world.runFor(GRACE_MS)
   }
 
@@ -81,21 +93,21 @@ function unpackedOf({ archive, end }: StripeMachine): string | undefined {
 function copyIn(
   node: BrokerNode,
   { stored, start, end, entries }: StripeMachine,
-  isLeaving: (topic: string) => boolean,
+  isLeaving: IsLeaving,
 ): string | undefined {
   if (stored === undefined) return undefined
   const { gte, lt } = stored.log.keys.chunks(start, end)
   let problem: string | undefined
   node.stored.walk(gte.toString('latin1'), lt.toString('latin1'), false, (key, value) => {
     const chunk = decodeChunk(Buffer.from(key, 'latin1'), value, entries !== undefined)
-    const topic = chunk.topicIds.flatMap((id) => stored.dictionary.byId(id)?.name ?? []).find(isLeaving)
+    const topic = chunk.topicIds.flatMap((id) => stored.dictionary.byId(id)?.name ?? []).find((name) => isLeaving(name, chunk.base))
     if (topic !== undefined) problem = `it has records of ${topic} between ${chunk.base} and ${chunk.end}`
     return topic === undefined
   })
   return problem
 }
 
-async function readLog(engine: EngineClient, who: string, log: LogId, ledger: Ledger): Promise<void> {
+async function readLog(engine: EngineService, who: string, log: LogId, ledger: Ledger): Promise<void> {
   const { first, end } = engine.extent(log)
   const records = ledger.recordsOf(log)
   if (end < records.length) throw new ArchiveViolation('lost', `${who}: log ${log} ends at ${end}, before ${records.length}`)
@@ -106,7 +118,8 @@ async function readLog(engine: EngineClient, who: string, log: LogId, ledger: Le
       const request = { log, from, filters: [filter], bytesMax: READ_BYTES }
       const result = await engine.read(request)
       const gone = ledger.checkRead(who, request, result).find((record) => ledger.isGone(record, GRACE_MS))
-      if (gone !== undefined) throw new ArchiveViolation('removal', `${who} reads ${describe(gone)}`)
+      // A replica that has only the newest records keeps them in memory until newer ones take their place.
+      if (gone !== undefined && !engine.partialLogs().includes(log)) throw new ArchiveViolation('removal', `${who} reads ${describe(gone)}`)
       if (result.next === from) throw new SimFailure(`${who} gets no further than ${from} in log ${log}, which ends at ${end}`)
       from = result.next
     }

@@ -206,7 +206,7 @@ export class ClusterNode<P extends Program> {
   }
 
   usedBytes(): number {
-    return this.#disk.paths().reduce((sum, path) => sum + this.#disk.bytes(path).length, 0)
+    return this.#disk.usedBytes()
   }
 
   slowDisk(factor: number): void {

@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { cp, link, mkdir, readdir, readFile, rm, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
@@ -12,7 +13,7 @@ import { MQTT_MUTANTS } from './mqtt-mutants.ts'
 import type { Hunt, Mutant } from './mutant.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 
-export const MUTANTS: readonly Mutant[] = [...RAFT_MUTANTS, ...MQTT_MUTANTS, ...META_MUTANTS, ...ENGINE_MUTANTS, ...BROKER_MUTANTS]
+export const MUTANTS: readonly Mutant[] = [...RAFT_MUTANTS, ...MQTT_MUTANTS, ...META_MUTANTS, ...ENGINE_MUTANTS, ...BROKER_MUTANTS, ...ARCHIVE_MUTANTS]
 
 /** Of the repository: what is compiled, and where copies of it go. */
 const DIST = fileURLToPath(new URL('../../../', import.meta.url))
@@ -30,6 +31,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   meta: ['--meta'],
   engine: ['--engine'],
   brokers: ['--brokers'],
+  archive: ['--archive'],
 }
 
 type Outcome =

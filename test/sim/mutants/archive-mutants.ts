@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+// Planted bugs of archives, hunted by the simulation of nodes that share a backend.
+import type { Mutant } from './mutant.ts'
+
+const TABLE = 'src/engine/log/archived/archive-table.js'
+const ARCHIVE = 'src/engine/archive'
+
+/** Seeds in which each of them must be found. */
+const SEEDS_MAX = 200
+
+type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected' | 'seedFirst'>
+
+const PLANTED: readonly ArchiveMutant[] = [
+  {
+    name: 'archive-takes-packs-without-a-fence',
+    file: TABLE,
+    from: 'from !== end || to <= end',
+    to: 'to <= end',
+    expected: ['packs', 'objects'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-is-not-awaited-by-retention',
+    file: 'src/engine/log/retention.js',
+    from: ', this.#machine.archive.awaitedFrom)',
+    to: ')',
+    expected: ['lost', 'report'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-is-not-awaited-by-the-keeper-of-room',
+    file: 'src/engine/log/clearing.js',
+    from: ', this.#machine.archive.awaitedFrom)',
+    to: ')',
+    expected: ['lost', 'report'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-copies-go-without-a-mark',
+    file: 'src/engine/log/run-removal.js',
+    from: 'operations.unshift(this.#machine.archive.thin(end))',
+    to: 'void 0',
+    expected: ['lost'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-mark-of-thinning-is-not-stored',
+    file: TABLE,
+    from: 'this.#thinnedTo = thinnedTo;',
+    to: '',
+    expected: ['lost'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-mark-is-not-set-by-filling',
+    file: 'src/engine/log/filling.js',
+    from: 'this.#store.writer.add([this.#machine.archive.thin(own.from)], 0);',
+    to: '',
+    expected: ['lost'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-table-is-left-out-of-snapshots',
+    file: 'src/engine/log/log-snapshot.js',
+    from: 'new ArchiveKeys(log.log)[',
+    to: '{ table: keys.writers, all: keys.writers }[',
+    expected: ['lost', 'liveness', 'objects', 'time'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-is-swept-before-the-series-has-passed',
+    file: `${ARCHIVE}/write/sweeper.js`,
+    from: 'if (!isPassed)',
+    to: 'if (false)',
+    expected: ['objects', 'report'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-is-never-listed',
+    file: `${ARCHIVE}/write/sweeper.js`,
+    from: 'await this.#list(archive);',
+    to: '',
+    expected: ['liveness'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-pack-is-proposed-although-its-put-has-failed',
+    file: `${ARCHIVE}/write/packer.js`,
+    from: 'store.put(name, parts)',
+    to: 'store.put(name, parts).catch(() => {})',
+    expected: ['objects', 'report'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-and-disk-both-give-a-record',
+    file: `${ARCHIVE}/merge-records.js`,
+    from: 'done = Math.max(done, position);',
+    to: '',
+    expected: ['order', 'assertion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-time-forgets-the-span-of-chunks',
+    file: `${ARCHIVE}/read/archived-searches.js`,
+    from: 'timeMs - CHUNK_SPAN_MS_MAX',
+    to: 'timeMs',
+    expected: ['time'],
+    seedFirst: 1,
+  },
+  {
+    name: 'archive-shows-removed-topics',
+    file: TABLE,
+    from: 'this.#hidden.set(topic, before);',
+    to: '',
+    expected: ['removal'],
+    seedFirst: 1,
+  },
+]
+
+export const ARCHIVE_MUTANTS: readonly Mutant[] = PLANTED.map((planted) => ({
+  ...planted,
+  rule: 'archives',
+  hunt: 'archive',
+  seedsMax: SEEDS_MAX,
+}))
