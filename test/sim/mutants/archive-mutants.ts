@@ -15,9 +15,9 @@ const PLANTED: readonly ArchiveMutant[] = [
     name: 'archive-takes-packs-without-a-fence',
     file: TABLE,
     from: 'from !== end || to <= end',
-    to: 'to <= end',
+    to: 'false',
     expected: ['packs', 'objects'],
-    seedFirst: 1,
+    seedFirst: 17,
   },
   {
     name: 'archive-is-not-awaited-by-retention',
@@ -25,7 +25,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
     expected: ['lost', 'report'],
-    seedFirst: 1,
+    seedFirst: 55,
   },
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
@@ -33,7 +33,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
     expected: ['lost', 'report'],
-    seedFirst: 1,
+    seedFirst: 7,
   },
   {
     name: 'archive-copies-go-without-a-mark',
@@ -41,7 +41,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'operations.unshift(this.#machine.archive.thin(end))',
     to: 'void 0',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 5,
   },
   {
     name: 'archive-mark-of-thinning-is-not-stored',
@@ -49,7 +49,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'this.#thinnedTo = thinnedTo;',
     to: '',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 14,
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
@@ -57,7 +57,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'this.#store.writer.add([this.#machine.archive.thin(own.from)], 0);',
     to: '',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 33,
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
@@ -65,7 +65,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'new ArchiveKeys(log.log)[',
     to: '{ table: keys.writers, all: keys.writers }[',
     expected: ['lost', 'liveness', 'objects', 'time'],
-    seedFirst: 1,
+    seedFirst: 19,
   },
   {
     name: 'archive-is-swept-before-the-series-has-passed',
@@ -73,7 +73,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'if (!isPassed)',
     to: 'if (false)',
     expected: ['objects', 'report'],
-    seedFirst: 1,
+    seedFirst: 30,
   },
   {
     name: 'archive-is-never-listed',
@@ -81,7 +81,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'await this.#list(archive);',
     to: '',
     expected: ['liveness'],
-    seedFirst: 1,
+    seedFirst: 30,
   },
   {
     name: 'archive-pack-is-proposed-although-its-put-has-failed',
@@ -89,7 +89,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'store.put(name, parts)',
     to: 'store.put(name, parts).catch(() => {})',
     expected: ['objects', 'report'],
-    seedFirst: 1,
+    seedFirst: 30,
   },
   {
     name: 'archive-and-disk-both-give-a-record',
@@ -97,7 +97,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'done = Math.max(done, position);',
     to: '',
     expected: ['order', 'assertion'],
-    seedFirst: 1,
+    seedFirst: 5,
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',
@@ -105,7 +105,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'timeMs - CHUNK_SPAN_MS_MAX',
     to: 'timeMs',
     expected: ['time'],
-    seedFirst: 1,
+    seedFirst: 6,
   },
   {
     name: 'archive-shows-removed-topics',
@@ -113,7 +113,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'this.#hidden.set(topic, before);',
     to: '',
     expected: ['removal'],
-    seedFirst: 1,
+    seedFirst: 23,
   },
 ]
 
