@@ -29,7 +29,7 @@ export interface ArchiveOfNode {
 
 export interface ArchivesOfNode {
   list(): Promise<readonly ArchiveOfNode[]>
-  /** Packs what waits in the logs that the node leads. Rejects with notReady when that is not done in time. */
+  /** Packs what waits in the logs that the node leads, and waits for the other logs. Rejects with notReady when that is not done in time. */
   pack(withinMs: number): Promise<void>
   /** False when another node writes the snapshots. */
   snapshot(): Promise<boolean>
@@ -77,7 +77,7 @@ export function archiveRoutes(nodes: EveryNode, own: ArchivesOfNode | undefined)
   }
   const snapshot = async (): Promise<z.input<typeof LIST>> => {
     if ((await list()).data.length === 0) throw new PlatformError(ERROR_CODES.notFound, 'no node has an [[archive]] table')
-    // A node that is missing leads no log for long. If it did lead one, the snapshot fails, or the answer shows what waits.
+    // Each node waits for all logs, so one that is missing does not matter.
     const packed = await part.all('pack', [PACK_MS], { withinMs: PACK_MS + ANSWER_MS })
     const written = await part.all('snapshot', [], { withinMs: SNAPSHOT_MS })
     const problems = [...packed.answers, ...written.answers].flatMap(({ node, value: { problem } }) =>

@@ -170,13 +170,16 @@ export class Archiving {
     ]
   }
 
-  /** Packs all that the logs led here have now, without waiting for more. Rejects with notReady when that is not done within `patienceMs`; it goes on then. */
+  /**
+   * Resolves when all that the logs have now is packed. Those that are led here are packed without waiting for more, so it is to be called on all nodes at once: then a change of
+   * leaders leaves nothing out. Rejects with notReady when that is not done within `patienceMs`; it goes on then.
+   */
   async packNow(patienceMs: number): Promise<void> {
     const { clock, logs } = this.#context
     const giveUpAtMs = clock.monotonic() + patienceMs
     const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
-    const isDone = ({ leading, machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
-      !leading || isAbandoned || [...archive.wanted.keys()].every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
+    const isDone = ({ machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
+      isAbandoned || [...archive.wanted.keys()].every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
     for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !isDone(stripe, end))) {
       if (clock.monotonic() >= giveUpAtMs || this.#isStopping)
         throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? `${left.length} logs are still being packed`)

@@ -27,7 +27,7 @@ const ago = (time: string | undefined): string => (time === undefined ? 'none' :
 const COLUMNS: readonly Column<Archive>[] = [
   { title: 'Archive', show: ({ name }) => name },
   { title: 'Place', isWide: true, show: ({ type = '', place = '' }) => `${type} ${place}` },
-  { title: 'State', show: ({ state, error }) => (error === undefined ? state : <span class="bad">{error}</span>) },
+  { title: 'State', show: ({ state }) => (state === 'ok' ? state : <span class="bad">{state}</span>) },
   { title: 'Packs', kind: 'number', isWide: true, show: ({ packs }) => formatCount(packs) },
   { title: 'Size', kind: 'number', show: ({ bytes }) => formatBytes(bytes) },
   { title: 'Oldest message', kind: 'number', isWide: true, show: ({ oldestAt }) => ago(oldestAt) },
@@ -47,6 +47,13 @@ export function Archives({ api }: { readonly api: AdminApi }) {
     <>
       <Failure of={failure} />
       <MissingNodes nodes={value?.meta?.missingNodes} />
+      {value?.data
+        .filter(({ error }) => error !== undefined)
+        .map(({ name, error }) => (
+          <p key={name} class="notice warn">
+            {name}: {error}
+          </p>
+        ))}
       {value?.data.length === 0 && <p class="empty">No node has an [[archive]] table in its configuration.</p>}
       {value !== undefined && value.data.length > 0 && (
         <Table label="Archives" entries={value.data} keyOf={({ name }) => name} columns={COLUMNS} />
