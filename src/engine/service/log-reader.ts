@@ -127,6 +127,9 @@ export class LogReader implements LogReads {
 
   /** Who has the records from a position on, when this node does not keep them. */
   #distant(machine: StripeMachine, from: Position): LogReads | undefined {
+    // The node that asks has seen the log reach that far. A read from beyond the end begins at the end, and would send its reader back.
+    if (!this.#asksOthers && from > machine.end)
+      throw new PlatformError(ERROR_CODES.notReady, `this node has log ${machine.log} only up to ${machine.end} yet`)
     return this.#asksOthers && machine.isPartial && from < machine.heldFrom ? this.#cluster?.reads : undefined
   }
 
