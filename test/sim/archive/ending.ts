@@ -117,7 +117,7 @@ async function readLog(engine: EngineService, who: string, log: LogId, ledger: L
     for (let from = 0; from < end; ) {
       const request = { log, from, filters: [filter], bytesMax: READ_BYTES }
       const result = await engine.read(request)
-      const gone = ledger.checkRead(who, request, result).find((record) => ledger.isGone(record, GRACE_MS))
+      const gone = ledger.checkRead(who, request, result, engine.describe(log)?.topic).find((record) => ledger.isGone(record, GRACE_MS))
       // A replica that has only the newest records keeps them in memory until newer ones take their place.
       if (gone !== undefined && !engine.partialLogs().includes(log)) throw new ArchiveViolation('removal', `${who} reads ${describe(gone)}`)
       if (result.next === from) throw new SimFailure(`${who} gets no further than ${from} in log ${log}, which ends at ${end}`)

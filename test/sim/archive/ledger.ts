@@ -112,15 +112,15 @@ export class Ledger {
     return place.knownMs < (this.#removals.get(topic)?.doneMs ?? 0)
   }
 
-  /** Returns the records that were read. `who`: for the report. */
-  checkRead(who: string, { log, from, filters }: ReadRequest, result: ReadResult): readonly LedgerRecord[] {
-    const isWanted = (topic: string): boolean => filters.some((filter) => matches(filter, topic))
+  /** Returns the records that were read. `who`: for the report. `topic`: of a log that has only this one. */
+  checkRead(who: string, { log, from, filters }: ReadRequest, result: ReadResult, topic: string | undefined): readonly LedgerRecord[] {
+    const isWanted = (name: string): boolean => filters.some((filter) => matches(filter, name))
     const what = `${who} reads ${filters} in log ${log} from ${from} to ${result.next}`
     if (result.next < from) throw new ArchiveViolation('order', `${what}: it is sent back`)
-    const found = this.#take(what, log, result.batches, (position, topic) => position >= from && position < result.next && isWanted(topic))
+    const found = this.#take(what, log, result.batches, (position, name) => position >= from && position < result.next && isWanted(name))
     const passed = this.recordsOf(log).slice(from, result.next)
     this.#requireAll(what, found, passed, isWanted)
-    const isWhole = filters.every((filter) => kindOfTopic(filter) === 'kept')
+    const isWhole = filters.every((filter) => kindOfTopic(filter) === 'kept') && (topic === undefined || isWanted(topic))
     const isUnknown = this.hasOtherSettings && this.#isPressed && result.lost?.isExact === false
     if (isWhole && ((result.from > from && !isUnknown) || result.removed !== undefined))
       throw new ArchiveViolation('report', `${what}: it is told of a loss before ${result.from}, and of ${result.removed ?? 0} after that`)

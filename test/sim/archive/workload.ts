@@ -92,8 +92,9 @@ export class Workload {
     if (engine.describe(log) === undefined || from > engine.extent(log).end) return
     const limits = { bytesMax: this.#random.pick([1, 2_000, 100_000]), recordsMax: this.#random.pick([3, 1_000, 1_000]) }
     const request = { log, filters, from, ...limits }
+    const topic = engine.describe(log)?.topic
     const result = await engine.read(request)
-    this.#ledger.checkRead(who, request, result)
+    this.#ledger.checkRead(who, request, result, topic)
     reader.from = result.next
   }
 
