@@ -2,7 +2,10 @@
 // The local copies of archived records. Each replica lets go of its own, and only after it has found their packs in the archive itself: a directory that the nodes do not share,
 // or a backend that has lost an object, then costs room and not messages (D-904).
 import { must } from '#base/assert'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
+import { RecordCursor } from '#contract/record/record-batch'
 import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { Chunk } from '../log/key-layout.ts'
@@ -79,15 +82,41 @@ export class LocalCopies {
     const last = old.at(-1)
     if (last === undefined || machine.isPartial) return false
     const isDue = new Map<number, boolean>()
-    const goes = ({ base, end }: Chunk, id: number): boolean => {
+    const beginnings = await beginningsIn(machine, old)
+    const goes = (chunk: Chunk, id: number): boolean => {
       const name = dictionary.byId(id)?.name
       if (name !== undefined && !isDue.has(id)) isDue.set(id, plan.localAgeMs(name) === ageMs)
-      return name !== undefined && isDue.get(id) === true && archive.has(name, base, end)
+      return name !== undefined && isDue.get(id) === true && archive.has(name, beginnings.get(chunk)?.get(name) ?? chunk.base, chunk.end)
     }
     if ((await removal.removeCopies(old, goes)) > 0) this.#context.probe.reached('engine.archive.thinned')
     doneTo.set(ageMs, last.end)
     return old.length === CHUNKS_STEP
   }
+}
+
+/** Of the chunks inside which a series begins, where the first record of each topic is. A series begins with a chunk of its leader, and other replicas cut theirs elsewhere. */
+async function beginningsIn(machine: StripeMachine, chunks: readonly Chunk[]): Promise<ReadonlyMap<Chunk, ReadonlyMap<string, Position>>> {
+  const { records } = must(machine.stored, 'a log with archives is stored')
+  const beginnings = new Map<Chunk, ReadonlyMap<string, Position>>()
+  const cursor = new RecordCursor()
+  for (const chunk of chunks) {
+    if (!machine.archive.series.some(({ from }) => chunk.base < from && from < chunk.end)) continue
+    const byTopic = new Map<string, Position>()
+    const sets = await records.ofChunks([chunk], new Set(chunk.topicIds)).catch((error: unknown) => {
+      // The scrubber reports damage; these copies stay.
+      if (isPlatformError(error, ERROR_CODES.dataDamaged)) return []
+      throw error
+    })
+    for (const batch of sets.flat()) {
+      cursor.reset(batch)
+      while (cursor.next()) {
+        const topic = must(batch.topics[cursor.topic], 'a record has a topic of its batch')
+        if (!byTopic.has(topic)) byTopic.set(topic, cursor.position)
+      }
+    }
+    beginnings.set(chunk, byTopic)
+  }
+  return beginnings
 }
 
 /** Whether these logs keep at least so many bytes on the disk because an archive may still have to get them. */
