@@ -38,11 +38,15 @@ export interface DamagedPack {
   readonly reason: string
 }
 
+/** A series as the leader of its log has it now; undefined when it is gone. Rejects with notReady. */
+export type LatestSeries = (log: LogId, id: number) => Promise<Series | undefined>
+
 export class ArchiveAccess {
   readonly #archives: Archives
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #isStopping: () => boolean
+  readonly #latestSeries: LatestSeries
   /** By work and archive. */
   readonly #failures = new Map<string, ArchiveFailure>()
   /** By name. */
@@ -50,7 +54,8 @@ export class ArchiveAccess {
   /** Calls that have failed since the start. */
   failureCount = 0
 
-  constructor(archives: Archives, clock: Clock, logger: Logger, isStopping: () => boolean) {
+  constructor(archives: Archives, clock: Clock, logger: Logger, isStopping: () => boolean, latestSeries: LatestSeries) {
+    this.#latestSeries = latestSeries
     this.#isStopping = isStopping
     this.#archives = archives
     this.#clock = clock
@@ -98,7 +103,10 @@ export class ArchiveAccess {
       return result
     } catch (error) {
       if (!isPlatformError(error) || !isOfObject(error)) throw error
-      if (pack.to <= series.progress.start) throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
+      // A replica that lags still lists packs that have expired, and may have been deleted.
+      const latest = this.#isStopping() ? undefined : await this.#latestSeries(log, series.id)
+      if (latest === undefined || pack.to <= latest.progress.start)
+        throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
       const reason = error.code === ERROR_CODES.notFound ? 'this node does not find it there' : error.message
       const damaged = { log, series, revision: series.progress.revision, pack, reason }
       if (!this.#damaged.has(pack.name) && this.#damaged.size < DAMAGED_MAX) {

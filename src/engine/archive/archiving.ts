@@ -9,6 +9,7 @@ import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
 import type { Archives } from '#contract/client/pack-store'
+import type { Series } from '../log/archived/series.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
@@ -57,6 +58,8 @@ export interface ArchivingServices {
   readonly isCompacted: (log: LogId) => boolean | undefined
   /** Asks the catalogue which logs were removed. */
   readonly goneLogs: () => Promise<(log: LogId) => boolean>
+  /** Resolves when this node has all that was committed to the catalogue and to the log. Rejects with notReady. */
+  readonly catchUp: (log: LogId) => Promise<void>
   /** Local records from there on could not be read. */
   readonly onDamage: (log: LogId, position: Position) => void
 }
@@ -90,7 +93,11 @@ export class Archiving {
     this.#options = options
     this.#plan = new ArchivePlan([], archives)
     this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes)
-    const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping)
+    const latestSeries = async (log: LogId, id: number): Promise<Series | undefined> => {
+      await services.catchUp(log)
+      return services.logs.get(log)?.machine.archive.get(id)
+    }
+    const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, latestSeries)
     const state = { plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
     const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: services.logs, ...state }
     this.#context = context

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts together what an engine does with archives.
-import type { LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { StorageType } from '#contract/client/engine-client'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
+import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { Unpacker } from '../log/unpacker.ts'
 import type { EngineMeta } from './engine-options.ts'
 import type { LogTable } from './log-table.ts'
 import type { PartitionCare } from './partition/partition-care.ts'
+import type { Upkeep } from './upkeep.ts'
 
 export interface ArchivingParts {
   readonly table: LogTable
@@ -14,15 +16,21 @@ export interface ArchivingParts {
   readonly partitions: PartitionCare
   readonly unpacker: Unpacker
   readonly metricsOf: (storage: StorageType) => StripeMetrics
-  readonly onDamage: (log: LogId, position: Position) => void
 }
 
-export function createArchiving(ports: ArchivingPorts, options: ArchiveOptions, parts: ArchivingParts): Archiving {
-  const { table, meta, partitions, unpacker, metricsOf, onDamage } = parts
+export function createArchiving(
+  ports: ArchivingPorts,
+  options: ArchiveOptions,
+  parts: ArchivingParts,
+  { scrubber }: Upkeep,
+  cluster: () => EngineCluster | undefined,
+): Archiving {
+  const { table, meta, partitions, unpacker, metricsOf } = parts
   return new Archiving({ ...ports, logger: ports.logger.scope('archive') }, options, {
     logs: table,
     unpacker,
-    onDamage,
+    onDamage: (log, from) => scrubber.examine(log, from),
+    catchUp: async (log) => cluster()?.requireCaughtUp([log]),
     metricsOf: ({ storage }) => metricsOf(storage),
     isCompacted: (log) => {
       if (table.describe(log)?.partition === undefined) return false

@@ -129,9 +129,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const rounds = this.#retention.rounds(machines, segments)
     this.#upkeep = new Upkeep(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_PLACES)
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionCare, this.#upkeep, this.#feed.unpacker)
-    const onDamage = (log: LogId, from: Position): void => this.#upkeep.scrubber.examine(log, from)
-    const lent = { table: this.#table, meta, partitions: this.#partitionCare, unpacker: this.#feed.unpacker, metricsOf, onDamage }
-    this.archives = options.archives && createArchiving(ports, options.archives, lent)
+    const lent = { table: this.#table, meta, partitions: this.#partitionCare, unpacker: this.#feed.unpacker, metricsOf }
+    this.archives = options.archives && createArchiving(ports, options.archives, lent, this.#upkeep, () => this.#cluster)
     this.#room = options.room && this.#keepRoom(options.room, logger, segments)
     const searches = new SearchesHere(ports.clock, this.#table, this.#partitionCare, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches)
