@@ -90,11 +90,7 @@ function unpackedOf({ archive, end }: StripeMachine): string | undefined {
 }
 
 /** By the index in the store of the node. */
-function copyIn(
-  node: BrokerNode,
-  { stored, start, end, entries }: StripeMachine,
-  isLeaving: IsLeaving,
-): string | undefined {
+function copyIn(node: BrokerNode, { stored, start, end, entries }: StripeMachine, isLeaving: IsLeaving): string | undefined {
   if (stored === undefined) return undefined
   const { gte, lt } = stored.log.keys.chunks(start, end)
   let problem: string | undefined

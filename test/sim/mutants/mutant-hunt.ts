@@ -13,7 +13,14 @@ import { MQTT_MUTANTS } from './mqtt-mutants.ts'
 import type { Hunt, Mutant } from './mutant.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 
-export const MUTANTS: readonly Mutant[] = [...RAFT_MUTANTS, ...MQTT_MUTANTS, ...META_MUTANTS, ...ENGINE_MUTANTS, ...BROKER_MUTANTS, ...ARCHIVE_MUTANTS]
+export const MUTANTS: readonly Mutant[] = [
+  ...RAFT_MUTANTS,
+  ...MQTT_MUTANTS,
+  ...META_MUTANTS,
+  ...ENGINE_MUTANTS,
+  ...BROKER_MUTANTS,
+  ...ARCHIVE_MUTANTS,
+]
 
 /** Of the repository: what is compiled, and where copies of it go. */
 const DIST = fileURLToPath(new URL('../../../', import.meta.url))
