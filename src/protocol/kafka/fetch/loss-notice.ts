@@ -2,8 +2,13 @@
 // Makes consumers of kafkajs look for their coordinator after a broker was lost. They try a dead coordinator for ten seconds and then pause for ten more,
 // but ask for it at once when a fetch is told that a leader has moved (D-881).
 import type { Clock } from '#base/port/clock'
-import type { Brokers } from '../cluster/brokers.ts'
 import type { Call, Caller } from '../service.ts'
+
+/** The nodes that serve Kafka clients now. `changed` is called after `live` has changed. */
+export interface LiveNodes {
+  readonly live: readonly number[]
+  follow(changed: () => void): void
+}
 
 /** The version of Fetch that kafkajs uses. Other clients with that version ask for metadata and fetch again. */
 const KAFKAJS_VERSION = 11
@@ -16,7 +21,7 @@ export class LossNotice {
   #told = new WeakSet<Caller>()
   #untilMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Pick<Clock, 'monotonic'>, brokers: Pick<Brokers, 'live' | 'follow'>) {
+  constructor(clock: Pick<Clock, 'monotonic'>, brokers: LiveNodes) {
     this.#clock = clock
     let before = brokers.live
     brokers.follow(() => {
