@@ -57,6 +57,12 @@ export interface ShareServices {
   readonly durableLogs: LogSet
 }
 
+export interface DeskWatch {
+  /** The broker is lost, and with it what it was told; or the watch has ended. */
+  readonly isOver: boolean
+  end(): void
+}
+
 /** A group as its members know it. */
 export interface JoinedGroup extends CursorSource {
   /** Names the group on this node, for as long as it lives. */
@@ -70,6 +76,8 @@ export interface JoinedGroup extends CursorSource {
   hold(uid: number, records: readonly HeldRecord[]): void
   held(uid: number): readonly HeldRecord[]
   takeHeld(uid: number): readonly HeldRecord[]
+  /** Keeps the broker that hands the group out in sight. Absent where there is no other. */
+  watchDesk?(): DeskWatch
   /** Finds out whether another broker hands the group out by now, and has the members withdraw what this one has given them since. Absent where there is no other. */
   confirm?(): Promise<void>
 }

@@ -7,7 +7,7 @@ import type { CursorSource, UnsavedCursors } from '../../consumer/cursor-saver.t
 import type { Target } from '../../delivery/subscription-table.ts'
 import { asUnsent, type HeldRecord, type Holdings } from '../held-record.ts'
 import type { SharedFilter } from '../share-filter.ts'
-import type { JoinedGroup, SharingMember } from '../share-group.ts'
+import type { DeskWatch, JoinedGroup, SharingMember } from '../share-group.ts'
 import type { Desk, MemberSeat } from './desk.ts'
 import type { LineGroup } from './desk-line.ts'
 
@@ -77,6 +77,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   /** In flight with members that have given up the subscription. */
   readonly #loose = new Set<string>()
   readonly #held = new Map<number, readonly HeldRecord[]>()
+  readonly #watches = new Set<{ isOver: boolean }>()
   readonly #record = new RecordCursor()
 
   constructor(number: number, shared: SharedFilter, around: GroupSurroundings) {
@@ -104,7 +105,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
 
   /** Something here concerns it. */
   get isNeeded(): boolean {
-    return this.isWanted || this.#loose.size > 0 || this.#untold.length > 0
+    return this.isWanted || this.#loose.size > 0 || this.#untold.length > 0 || this.#watches.size > 0
   }
 
   // ---- the desk
@@ -125,12 +126,25 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   deskGone(desk: Desk | undefined = this.#desk): void {
     if (desk === undefined || this.#desk !== desk) return
     this.#desk = undefined
+    for (const watch of this.#watches) watch.isOver = true
     this.hasClaim = false
     desk.forsake([...this.#seats.values()])
     // They come again, from the next desk.
     for (const { waiting } of this.#waiting) waiting.length = 0
     this.#waiting.clear()
     this.#around.deskGone(this)
+  }
+
+  watchDesk(): DeskWatch {
+    const watch = {
+      isOver: false,
+      end: (): void => {
+        watch.isOver = true
+        if (this.#watches.delete(watch)) this.#around.review(this)
+      },
+    }
+    this.#watches.add(watch)
+    return watch
   }
 
   /** The claim of this node is given back while nobody here wants anything. */

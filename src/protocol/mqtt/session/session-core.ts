@@ -384,7 +384,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   get stored(): boolean {
-    return this.persistent
+    return this.persistent && !this.shared.isOutdated
   }
 
   unsaved(): UnsavedCursors {
@@ -454,6 +454,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
         error: String(error),
       })
     } finally {
+      this.shared.endWatches()
       context.saver.forget(this)
       context.sessions.remove(this.clientId, this)
     }

@@ -12,6 +12,7 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight, Subscription } from '#contract/record/session'
 import {
   type Claim,
+  type DeskWatch,
   type HeldRecord,
   type JoinedGroup,
   mergeClaims,
@@ -71,6 +72,8 @@ export class SharedSubscriptions implements SharingMember {
   #started = false
   /** What was in flight is with the groups again. */
   #hasLeft = false
+  /** Of the groups of which the session had messages of QoS 2 when its connection ended. */
+  #watches: readonly DeskWatch[] | undefined
   /** Grants that have not come to a seat, nor been given up. */
   readonly #grants = new LazySet<SharedGrant>()
 
@@ -103,6 +106,19 @@ export class SharedSubscriptions implements SharingMember {
   /** Groups that meta remembers. They must know of all that the session has finished before the session itself is saved. */
   get recorded(): readonly JoinedGroup[] {
     return this.#groups === undefined ? NO_GROUPS : [...this.#groups].filter(({ stored }) => stored)
+  }
+
+  /**
+   * The connection has ended, and the broker that was told which messages of QoS 2 stay with the session is out of sight. The next one gives those that are not saved to other
+   * members, so the session must not be saved any more. They were not sent, and it goes on from its last save, as after a crash.
+   */
+  get isOutdated(): boolean {
+    return this.#watches?.some(({ isOver }) => isOver) ?? false
+  }
+
+  /** After `close`: the last save of the session is done, or has failed. */
+  endWatches(): void {
+    if (this.#watches !== undefined) for (const watch of this.#watches) watch.end()
   }
 
   // ---- subscribing
@@ -293,6 +309,8 @@ export class SharedSubscriptions implements SharingMember {
     const left = new Set<JoinedGroup>()
     for (const group of this.#groups) {
       const records = this.holds(group.number)
+      const watch = persistent && records.some(({ qos }) => qos === 2) ? group.watchDesk?.() : undefined
+      if (watch !== undefined) this.#watches = [...(this.#watches ?? []), watch]
       if (!persistent) group.giveUp(records)
       else if (context.config.sharedRedeliveryAfter > 0) group.hold(this.uid, records)
       else {

@@ -23,7 +23,3 @@ for (const [seed, what] of FOUND)
   it(`cluster of brokers ${seed}: ${what}`, async () => {
     await new BrokerSimulation({ seed }).run()
   })
-
-it('scaling 401021: a broker could not end the record of a shared group, and nobody can subscribe to the group at other nodes', async () => {
-  await new BrokerSimulation({ seed: 401_021, scales: true }).run()
-})

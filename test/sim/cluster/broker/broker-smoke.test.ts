@@ -19,3 +19,7 @@ it('T5, T13: a cluster of brokers keeps every promise, and gives the same hash w
   for (let time = 0; time < 2; time++) hashes.push((await new BrokerSimulation({ seed: 8 }).run()).hash)
   assert.equal(hashes[0], hashes[1])
 })
+
+it('scaling 401021: a broker could not end the record of a shared group, and nobody can subscribe to the group at other nodes', async () => {
+  await new BrokerSimulation({ seed: 401_021, scales: true }).run()
+})
