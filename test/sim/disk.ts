@@ -57,6 +57,8 @@ export class SimDisk implements Disk {
   #faultStruck = false
   #dead = false
   #capacityBytes: number
+  /** What others take of the same device: the disk is so much larger than what fits on it. */
+  #takenBytes = 0
 
   constructor(options: SimDiskOptions = {}) {
     this.#options = options
@@ -148,7 +150,7 @@ export class SimDisk implements Disk {
 
   async space(): Promise<DiskSpace> {
     await this.enter('list')
-    return { freeBytes: this.#free(), sizeBytes: this.#capacityBytes }
+    return { freeBytes: this.#free(), sizeBytes: this.#capacityBytes + this.#takenBytes }
   }
 
   // What the test does to it.
@@ -242,7 +244,8 @@ export class SimDisk implements Disk {
     this.#faults.set(operation, count)
   }
 
-  setCapacity(bytes: number): void {
+  setCapacity(bytes: number, takenBytes = 0): void {
+    this.#takenBytes = takenBytes
     this.#capacityBytes = bytes
   }
 

@@ -107,13 +107,13 @@ export class ArchiveCluster {
     return this.until('all nodes serve', () => (this.nodes.isServing ? [] : ['some do not']))
   }
 
-  /** The simulated key-value store takes no room of the simulated disk, so the disk shrinks by what the store has. */
+  /** The simulated key-value store takes no room of the simulated disk by itself. */
   #limitDisks(): void {
     if (this.#diskBytes === undefined) return
     for (const node of this.nodes.nodes()) {
       const storeBytes = storeBytesOf(node)
       this.usedBytesMax = Math.max(this.usedBytesMax, storeBytes + node.usedBytes())
-      node.limitDisk(Math.max(0, this.#diskBytes - storeBytes))
+      node.shareDisk(this.#diskBytes, storeBytes)
     }
     this.world.schedule('check', undefined, MEASURE_MS, () => this.#limitDisks())
   }

@@ -135,7 +135,7 @@ function configurationOf(random: SimRandom, storage: 'segment' | 'rocksdb'): Arc
   return {
     ...drawn,
     cluster: { ...drawn.cluster, voters: 1, brokers: 0, moves: false, faults: {}, host, settings },
-    sizes: { ...files, diskBytes: DISK_BYTES, retentionMs: 0, packBytes: 128_000, packAgeMs: 3_600_000, deleteAfterMs: 500 },
+    sizes: { ...files, diskBytes: DISK_BYTES, retentionMs: 0, packBytes: 128_000, packAgeMs: 60_000, deleteAfterMs: 500 },
     tables: [{ filter: 'kept/#', archive: 'first', ...(random.chance(0.5) && { keep_local: '10s' }) }],
     topics: Array.from({ length: TOPICS }, (_, at) => ({ name: `kept/${at}`, storage, model: 'shared' })),
   }

@@ -205,6 +205,11 @@ export class ClusterNode<P extends Program> {
     this.#disk.setCapacity(bytes ?? Number.MAX_SAFE_INTEGER)
   }
 
+  /** Files and the key-value store, which has so many bytes now, share a device of that size. */
+  shareDisk(sizeBytes: number, storeBytes: number): void {
+    this.#disk.setCapacity(Math.max(0, sizeBytes - storeBytes), storeBytes)
+  }
+
   usedBytes(): number {
     return this.#disk.usedBytes()
   }

@@ -16,8 +16,8 @@ const PLANTED: readonly ArchiveMutant[] = [
     file: TABLE,
     from: 'from !== end || to <= end',
     to: 'false',
-    expected: ['packs', 'objects'],
-    seedFirst: 17,
+    expected: ['packs', 'objects', 'time'],
+    seedFirst: 24,
   },
   {
     name: 'archive-is-not-awaited-by-retention',
@@ -33,7 +33,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
     expected: ['lost', 'report'],
-    seedFirst: 7,
+    seedFirst: 20,
   },
   {
     name: 'archive-copies-go-without-a-mark',
@@ -41,7 +41,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'operations.unshift(this.#machine.archive.thin(end))',
     to: 'void 0',
     expected: ['lost'],
-    seedFirst: 5,
+    seedFirst: 6,
   },
   {
     name: 'archive-mark-of-thinning-is-not-stored',
@@ -49,7 +49,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'this.#thinnedTo = thinnedTo;',
     to: '',
     expected: ['lost'],
-    seedFirst: 14,
+    seedFirst: 15,
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
@@ -57,7 +57,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'this.#store.writer.add([this.#machine.archive.thin(own.from)], 0);',
     to: '',
     expected: ['lost'],
-    seedFirst: 33,
+    seedFirst: 52,
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
@@ -65,7 +65,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'new ArchiveKeys(log.log)[',
     to: '{ table: keys.writers, all: keys.writers }[',
     expected: ['lost', 'liveness', 'objects', 'time'],
-    seedFirst: 19,
+    seedFirst: 28,
   },
   {
     name: 'archive-is-swept-before-the-series-has-passed',
@@ -73,7 +73,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'if (!isPassed)',
     to: 'if (false)',
     expected: ['objects', 'report'],
-    seedFirst: 30,
+    seedFirst: 34,
   },
   {
     name: 'archive-is-never-listed',
@@ -97,7 +97,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'done = Math.max(done, position);',
     to: '',
     expected: ['order', 'assertion'],
-    seedFirst: 5,
+    seedFirst: 7,
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',
@@ -105,7 +105,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'timeMs - CHUNK_SPAN_MS_MAX',
     to: 'timeMs',
     expected: ['time'],
-    seedFirst: 6,
+    seedFirst: 23,
   },
   {
     name: 'archive-shows-removed-topics',
@@ -113,7 +113,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     from: 'this.#hidden.set(topic, before);',
     to: '',
     expected: ['removal'],
-    seedFirst: 23,
+    seedFirst: 29,
   },
 ]
 
