@@ -18,14 +18,14 @@ export class Selection {
   readonly rules: readonly SelectionRule[]
   /** Of the rules that take topics. */
   readonly filters: readonly string[]
-  readonly #levels: readonly FilterLevels[]
+  readonly #leveled: readonly { readonly levels: FilterLevels; readonly isTaken: boolean }[]
   readonly #list: FilterList<SelectionRule>
   readonly #text: string
 
   constructor(rules: readonly SelectionRule[]) {
     this.rules = rules
     this.filters = rules.filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
-    this.#levels = this.filters.map(filterLevels)
+    this.#leveled = rules.map(({ filter, isTaken }) => ({ levels: filterLevels(filter), isTaken }))
     this.#list = new FilterList(rules)
     this.#text = rules.map(({ filter, isTaken }) => `${Number(isTaken)}${filter}`).join('\0')
   }
@@ -40,13 +40,15 @@ export class Selection {
   mayMatch(filters: FilterSet): boolean {
     if (filters.all) return true
     for (const topic of filters.exact) if (this.takes(topic)) return true
-    return filters.wildcards.map(filterLevels).some((wanted) => this.#levels.some((taken) => overlaps(wanted, taken)))
+    const mayBeTaken = (wanted: FilterLevels): boolean =>
+      this.#leveled.find(({ levels, isTaken }) => (isTaken ? overlaps : covers)(levels, wanted))?.isTaken === true
+    return filters.wildcards.map(filterLevels).some(mayBeTaken)
   }
 
   /** True when certainly every topic that matches is taken. */
   takesAll({ all, exact, wildcards }: FilterSet): boolean {
     const isTaken = (wanted: FilterLevels): boolean =>
-      this.rules.find((rule) => (rule.isTaken ? covers : overlaps)(filterLevels(rule.filter), wanted))?.isTaken === true
+      this.#leveled.find((rule) => (rule.isTaken ? covers : overlaps)(rule.levels, wanted))?.isTaken === true
     return !all && [...exact].every((topic) => this.takes(topic)) && wildcards.map(filterLevels).every(isTaken)
   }
 
