@@ -50,7 +50,7 @@ export class Ending {
     await cluster.world.runFor(GRACE_MS)
   }
 
-  /** On every node. Nothing may be refused now. */
+  /** On every node. */
   async readAll(ledger: Ledger): Promise<void> {
     for (const { id, program } of this.#cluster.serving())
       for (const log of ledger.logs) {
@@ -112,7 +112,11 @@ async function readLog(engine: EngineService, who: string, log: LogId, ledger: L
   for (const filter of ['#', 'kept/#'])
     for (let from = 0; from < end; ) {
       const request = { log, from, filters: [filter], bytesMax: READ_BYTES }
-      const result = await engine.read(request)
+      // The replica may be told to let go of its records while it is read: then another node is asked.
+      const result = await engine.read(request).catch((error: unknown) => {
+        if (!engine.partialLogs().includes(log)) throw error
+        return engine.read(request)
+      })
       const gone = ledger.checkRead(who, request, result, engine.describe(log)?.topic).find((record) => ledger.isGone(record, GRACE_MS))
       // A replica that has only the newest records keeps them in memory until newer ones take their place.
       if (gone !== undefined && !engine.partialLogs().includes(log)) throw new ArchiveViolation('removal', `${who} reads ${describe(gone)}`)

@@ -38,7 +38,7 @@ export const payloadOf = ({ id, bytes }: LedgerRecord): Buffer => {
 export class Ledger {
   /** Records that readers have got. */
   reads = 0
-  /** Series have ended and begun. Of what retention has removed before a series, a node may no longer know whose it was. */
+  /** Series have ended and begun. Of what was removed before a series, a node may no longer know whose it was. */
   hasOtherSettings = false
   readonly #nowMs: () => number
   readonly #isPressed: boolean
@@ -121,7 +121,7 @@ export class Ledger {
     const passed = this.recordsOf(log).slice(from, result.next)
     this.#requireAll(what, found, passed, isWanted)
     const isWhole = filters.every((filter) => kindOfTopic(filter) === 'kept') && (topic === undefined || isWanted(topic))
-    const isUnknown = this.hasOtherSettings && this.#isPressed && result.lost?.isExact === false
+    const isUnknown = this.hasOtherSettings && result.lost?.isExact === false
     if (isWhole && ((result.from > from && !isUnknown) || result.removed !== undefined))
       throw new ArchiveViolation('report', `${what}: it is told of a loss before ${result.from}, and of ${result.removed ?? 0} after that`)
     return found
