@@ -24,7 +24,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     file: 'src/engine/log/retention.js',
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
-    expected: ['lost', 'report'],
+    expected: ['lost', 'report', 'time'],
     seedFirst: 55,
   },
   {
@@ -32,7 +32,7 @@ const PLANTED: readonly ArchiveMutant[] = [
     file: 'src/engine/log/clearing.js',
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
-    expected: ['lost', 'report'],
+    expected: ['lost', 'report', 'time'],
     seedFirst: 20,
   },
   {
