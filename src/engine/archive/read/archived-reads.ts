@@ -6,8 +6,9 @@
 import { must } from '#base/assert'
 import type { KeyReadRequest, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
-import type { Series } from '../../log/archived/series.ts'
+import type { Series, SeriesProgress } from '../../log/archived/series.ts'
 import { FilterSet } from '../../log/filter-set.ts'
 import { RecordSelection } from '../../log/record-selection.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
@@ -18,6 +19,7 @@ import type { Page, PageRequest } from '../pack/pack-reads.ts'
 
 /** Packs that a reader is announced to, beyond the one that it is in. */
 const PACKS_AHEAD = 16
+const RECENT_MAX = 4
 const ALL = Number.POSITIVE_INFINITY
 
 type Request = Omit<ReadRequest, 'log'>
@@ -38,6 +40,8 @@ export const localFrom = (machine: StripeMachine, all: readonly Series[]): Posit
 export class ArchivedReads {
   readonly #context: ArchiveContext
   readonly #unpacker: Unpacker
+  /** The packs that were looked up last, the newest first. A series has another progress after every change. */
+  readonly #recent = new WeakMap<SeriesProgress, readonly { readonly from: Position; readonly packs: readonly Pack[] }[]>()
 
   constructor(context: ArchiveContext, unpacker: Unpacker) {
     this.#context = context
@@ -111,10 +115,8 @@ export class ArchivedReads {
 
   /** Reads on in the first pack that has something at or after `wanted.from`. */
   async #readSeries(machine: StripeMachine, series: Series, wanted: PageRequest): Promise<Page> {
-    const { kv, access, archives, packs } = this.#context
-    const list = new PackList(kv, machine)
-    await list.upToDate()
-    const [pack, ...later] = await list.after(series.id, Math.max(wanted.from, series.progress.start), 1 + PACKS_AHEAD)
+    const { access, archives, packs } = this.#context
+    const [pack, ...later] = await this.#packsAfter(machine, series, Math.max(wanted.from, series.progress.start))
     if (pack === undefined || pack.from >= wanted.to) return { batches: [], next: wanted.to }
     const within = { ...wanted, from: Math.max(wanted.from, pack.from), to: Math.min(wanted.to, pack.to) }
     const reading = access.read(machine.log, series, pack, (placed) => packs.read(placed, within))
@@ -123,6 +125,18 @@ export class ArchivedReads {
     if (store !== undefined) for (const next of later) if (next.from < neededTo) packs.expect({ store, pack: next }, wanted.filters)
     const page = await reading
     return page.next < pack.to ? page : { batches: page.batches, next: Math.min(wanted.to, later[0]?.from ?? wanted.to) }
+  }
+
+  /** A reader takes a pack in hundreds of pages, so the store is not asked for each. */
+  async #packsAfter(machine: StripeMachine, { id, progress }: Series, position: Position): Promise<readonly Pack[]> {
+    const recent = this.#recent.get(progress) ?? []
+    const known = recent.find(({ from, packs }) => from <= position && position < (packs[0]?.to ?? ALL))
+    if (known !== undefined) return known.packs
+    const list = new PackList(this.#context.kv, machine)
+    await list.upToDate()
+    const packs = await list.after(id, position, 1 + PACKS_AHEAD)
+    this.#recent.set(progress, [{ from: position, packs }, ...recent.slice(0, RECENT_MAX - 1)])
+    return packs
   }
 
   /** The messages that a series has at these positions. */
