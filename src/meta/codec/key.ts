@@ -430,8 +430,7 @@ const sessionText = (key: SessionKey): string => `${key.tenant}\0${key.clientId}
 
 const retainedText = (tenant: string, topic: string): string => `${tenant}\0${topic.replaceAll('/', '\0')}`
 
-/** Pair of the key-value store with what ids of records begin with: a cluster that is made of a backup gives other records the same positions. */
-/** Pairs that say how the ids of a cluster's records begin, and the names of its objects in archives. */
+/** Pairs that say how the ids of records begin, and the names of objects in archives: a cluster that is made of a backup gives other records the same positions. */
 const OF_ONE_CLUSTER = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
 
 /** Whether a key holds what a cluster made of a backup must not have: where the nodes of the old one are reached, and what was drawn for it. */

@@ -26,4 +26,10 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     reason: 'The first with packed records, partitions, Kafka topics and consumer groups.',
     hasKafka: true,
   },
+  {
+    commit: '9cbb32d7ba5a6e1af5c6192c7238a92646e52d4c',
+    reason: 'The first with archives: their packs, and what logs know of them.',
+    hasKafka: true,
+    hasArchives: true,
+  },
 ]
