@@ -33,8 +33,8 @@ const PLANTED: readonly EngineMutant[] = [
     name: 'retention-passes-the-retained-watermark',
     rule: 'L28',
     file: `${LOG}/retention.js`,
-    from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo);',
-    to: 'return this.#machine.tail.storedEnd;',
+    from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom);',
+    to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.archive.awaitedFrom);',
     seedFirst: 80,
   },
   {

@@ -10,7 +10,7 @@ import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { MQTT_MUTANTS } from './mqtt-mutants.ts'
-import type { Hunt, Mutant } from './mutant.ts'
+import type { Hunt, Mutant, Replacement } from './mutant.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -47,8 +47,10 @@ type Outcome =
   | { readonly kind: 'endless'; readonly seed: number }
   | { readonly kind: 'outdated'; readonly count: number }
 
+export const replacementsOf = (mutant: Mutant): readonly Replacement[] => (mutant.also === undefined ? [mutant] : [mutant, mutant.also])
+
 /** How often the compiled program has the text that the mutant replaces: exactly once, unless the list is out of date. */
-export async function countText({ file, from }: Mutant): Promise<number> {
+export async function countText({ file, from }: Replacement): Promise<number> {
   return (await readFile(join(DIST, file), 'utf8')).split(from).length - 1
 }
 
@@ -74,16 +76,18 @@ async function hunt(mutant: Mutant): Promise<Outcome> {
   try {
     await linkTree(DIST, join(copy, 'dist'))
     await cp(join(ROOT, 'package.json'), join(copy, 'package.json'))
-    const count = await countText(mutant)
-    if (count !== 1) return { kind: 'outdated', count }
-    const path = join(copy, 'dist', mutant.file)
-    const text = await readFile(path, 'utf8')
-    // The link must go first, or the original would change.
-    await unlink(path)
-    await writeFile(
-      path,
-      text.replace(mutant.from, () => mutant.to),
-    )
+    for (const replacement of replacementsOf(mutant)) {
+      const count = await countText(replacement)
+      if (count !== 1) return { kind: 'outdated', count }
+      const path = join(copy, 'dist', replacement.file)
+      const text = await readFile(path, 'utf8')
+      // The link must go first, or the original would change.
+      await unlink(path)
+      await writeFile(
+        path,
+        text.replace(replacement.from, () => replacement.to),
+      )
+    }
     const end = mutant.seedFirst + mutant.seedsMax
     for (let from = mutant.seedFirst; from < end; from += SEEDS_TOGETHER) {
       const outcome = await run(mutant, join(copy, 'dist/test/sim/main.js'), from, Math.min(SEEDS_TOGETHER, end - from))

@@ -4,15 +4,20 @@
 /** What is run against it. 'topology': failures that last for ever. */
 export type Hunt = 'cluster' | 'topology' | 'mqtt' | 'meta' | 'engine' | 'brokers' | 'archive'
 
-export interface Mutant {
-  readonly name: string
-  /** Ids of RELIABILITY or DESIGN that the bug breaks. */
-  readonly rule: string
+export interface Replacement {
   /** Below the directory of the compiled program. */
   readonly file: string
   /** Must be there exactly once. */
   readonly from: string
   readonly to: string
+}
+
+export interface Mutant extends Replacement {
+  readonly name: string
+  /** Ids of RELIABILITY or DESIGN that the bug breaks. */
+  readonly rule: string
+  /** A second guard that makes the bug harmless, and is taken away with it. */
+  readonly also?: Replacement
   readonly hunt: Hunt
   /** The hunt goes through the stories of clusters with this in their names, and nothing else. */
   readonly story?: string

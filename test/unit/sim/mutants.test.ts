@@ -2,14 +2,15 @@
 // The planted bugs still fit the program: a text that has changed is followed here at once, not when somebody hunts mutants again.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { countText, MUTANTS } from '../../sim/mutants/mutant-hunt.ts'
+import { countText, MUTANTS, replacementsOf } from '../../sim/mutants/mutant-hunt.ts'
 
 it('the text that each mutant replaces is in the compiled program exactly once', async () => {
   const outdated: string[] = []
-  for (const mutant of MUTANTS) {
-    const count = await countText(mutant)
-    if (count !== 1) outdated.push(`${mutant.name}: ${count} times in ${mutant.file}`)
-  }
+  for (const mutant of MUTANTS)
+    for (const replacement of replacementsOf(mutant)) {
+      const count = await countText(replacement)
+      if (count !== 1) outdated.push(`${mutant.name}: ${count} times in ${replacement.file}`)
+    }
   assert.deepEqual(outdated, [])
 })
 

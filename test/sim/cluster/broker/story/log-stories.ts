@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What subscribers get when logs change their leaders, come into being or lose what is old, and when clocks are wrong.
+import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import type { Player } from './player.ts'
@@ -221,6 +222,30 @@ export const LOG_STORIES: readonly BrokerStory[] = [
       await stage.runFor(1_000 + stage.random.fraction() * 1_000)
       await stage.act(() => owner.pause(10_000))
       await stage.runFor(14_000)
+    },
+  },
+  {
+    name: 'the node that hands out a shared group cannot save what it gives to a member without a stored session, and dies',
+    play: async (stage) => {
+      const [owner, next] = await besideMetadata(stage)
+      const meta = must(
+        stage.others(owner).find((node) => node !== next),
+        'there are three nodes',
+      )
+      const group = stage.group('t/#', 'keeper')
+      const subscriptions = [{ filter: group.name, qos: 2 }] as const
+      const quick = { group, acknowledgeDelayMs: 0, receiveMaximum: 1000 }
+      stage.player('visitor', { subscriptions }, { ...quick, sessionExpirySeconds: 0, at: () => owner.id })
+      await stage.ready()
+      stage.player('keeper', { subscriptions }, { ...quick, at: () => next.id })
+      stage.player('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => next.id, window: 100 })
+      await stage.ready()
+      await stage.runFor(500)
+      await stage.act(() => stage.cut(owner, meta))
+      await stage.runFor(600)
+      await stage.act(() => owner.kill())
+      stage.cluster.peers.heal()
+      await stage.runFor(3_000)
     },
   },
   ...([1, -1] as const).map(

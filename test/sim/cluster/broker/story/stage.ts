@@ -114,6 +114,14 @@ export class Stage implements Company {
     for (const other of this.others(node)) this.cutBoth(node, other)
   }
 
+  /** Undoes `isolate`, and nothing else. */
+  rejoin(node: BrokerNode): void {
+    for (const { id } of this.others(node)) {
+      this.cluster.peers.restore(node.id, id)
+      this.cluster.peers.restore(id, node.id)
+    }
+  }
+
   /** Does something to the cluster. */
   async act(does: () => void): Promise<void> {
     this.cluster.beginTrouble()

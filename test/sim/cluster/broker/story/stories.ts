@@ -1,9 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // All stories of clusters that serve MQTT clients.
+import { LATE_STORIES } from './late-stories.ts'
 import { LOG_STORIES } from './log-stories.ts'
 import { NODE_STORIES } from './node-stories.ts'
 import { PAUSE_STORIES } from './pause-stories.ts'
 import { SESSION_STORIES } from './session-stories.ts'
 import type { BrokerStory } from './story.ts'
 
-export const BROKER_STORIES: readonly BrokerStory[] = [...PAUSE_STORIES, ...SESSION_STORIES, ...LOG_STORIES, ...NODE_STORIES]
+export const BROKER_STORIES: readonly BrokerStory[] = [
+  ...PAUSE_STORIES,
+  ...SESSION_STORIES,
+  ...LOG_STORIES,
+  ...NODE_STORIES,
+  ...LATE_STORIES,
+]

@@ -69,7 +69,7 @@ export class StorySimulation {
 }
 
 /** Nothing but the story happens, on quick disks and ways, with the elections of production. */
-const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, identified = false }: BrokerStory): BrokerConfiguration => ({
+const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, identified = false, host }: BrokerStory): BrokerConfiguration => ({
   ...drawn,
   moves: false,
   voters: nodes,
@@ -77,7 +77,7 @@ const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, identif
   votersServe: true,
   identified,
   faults: {},
-  host: { ...drawn.host, tickMs: 80, timing: { electionTicks: 10, heartbeatTicks: 1 } },
+  host: { ...drawn.host, ...host, tickMs: 80, timing: { electionTicks: 10, heartbeatTicks: 1 } },
   machine: { kv: { delayMs: 0.1, syncDelayMs: 2 }, disk: { delayMs: 0.1, syncDelayMs: 2 } },
   peers: { ...drawn.peers, delayMsMean: 1, reconnectMs: 100 },
   network: { ...drawn.network, delayMs: 1, stallRatio: 0, splitRatio: 0 },

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+// What comes to a log late or for the second time: batches, releases of packet ids, wills. Each must be stored once.
+import { must } from '#base/assert'
+import type { StorageType } from '#contract/client/engine-client'
+import { GROUP } from '../../../../../roles/group-ids.ts'
+import type { BrokerNode } from '../broker-cluster.ts'
+import { Puppet } from './puppet.ts'
+import type { Stage } from './stage.ts'
+import type { BrokerStory } from './story.ts'
+
+const TOPIC = 'once'
+/** Longer than a client takes to go on at another node. */
+const LATE_MS = 2_000
+
+/** All topics are in one log. */
+const oneLog = (storage: StorageType): readonly string[] => [
+  'engine.default_model=shared',
+  'engine.stripes=1',
+  `engine.default_storage=${storage}`,
+]
+
+export const LATE_STORIES: readonly BrokerStory[] = [
+  {
+    name: 'the release of a packet id is late, and the client has used the id again at another node',
+    settings: oneLog('segment'),
+    play: async (stage) => {
+      const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
+      const listener = await listen(stage, meta)
+      const source = new Puppet(stage, 'source')
+      await source.connect(slow)
+      source.publish(TOPIC, 'first', 2)
+      await source.gets('pubrec')
+      await stage.act(() => stage.cluster.peers.slow(slow.id, leader.id, LATE_MS))
+      source.release()
+      await stage.runFor(50)
+      await source.connect(meta)
+      source.release()
+      await source.gets('pubcomp')
+      source.publish(TOPIC, 'second', 2)
+      await stage.runFor(2 * LATE_MS)
+      // Its PUBREC was lost with the connection.
+      await source.connect(meta)
+      source.publish(TOPIC, 'second', 2, true)
+      await source.gets('pubrec')
+      await stage.runFor(1_000)
+      listener.checkGot('first', 'second')
+    },
+  },
+  {
+    name: 'a will is late, and the node at which its client is back has published it already',
+    settings: oneLog('segment'),
+    play: async (stage) => {
+      const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
+      let home = slow.id
+      stage.player('watcher', { subscriptions: [{ filter: 'will/#', qos: 2 }] }, { at: () => meta.id })
+      const mortal = stage.player('mortal', { will: { qos: 2, delaySeconds: 0 } }, { at: () => home })
+      await stage.ready()
+      await stage.act(() => stage.cluster.peers.slow(slow.id, leader.id, LATE_MS))
+      mortal.leave('reset')
+      await stage.runFor(300)
+      home = meta.id
+      mortal.comeBack()
+      await stage.runFor(2 * LATE_MS)
+    },
+  },
+  ...(['rocksdb', 'segment'] as const).map(
+    (storage): BrokerStory => ({
+      name: `a replica of type ${storage} begins anew, and leads when a batch comes again`,
+      nodes: 4,
+      // The Raft log is cut behind the replica: for its size, or where it holds the records, by their retention.
+      host: { segmentBytes: 16_384, walBytesMax: 32_768, trailingBytes: 4096 },
+      settings: [...oneLog(storage), 'engine.segment_bytes=1MiB', 'engine.retention.max_age=3s', 'engine.retention.check_interval=1s'],
+      play: async (stage) => {
+        const { log, meta, leader, follower: behind, learners } = await leadApart(stage, storage)
+        const deaf = must(learners[0], 'three of four nodes vote')
+        const endAt = ({ program }: BrokerNode): number => program?.engine.extent(log).end ?? 0
+        const listener = await listen(stage, meta)
+        const source = new Puppet(stage, 'source')
+        await source.connect(deaf)
+        const fillers = Array.from({ length: 3 }, (_, at) => stage.player(`filler-${at}`, { topics: ['t'] }, { at: () => leader.id }))
+        await stage.act(() => stage.isolate(behind))
+        // Retention gives up whole files.
+        for (let count = 0; count < 3; count++) {
+          source.publish('t', 'x'.repeat(600_000), 1)
+          await source.gets('puback')
+        }
+        await stage.runFor(6_000)
+        for (const filler of fillers) filler.silence()
+        // Opens the stream to the leader.
+        source.publish(TOPIC, 'answered', 1)
+        await source.gets('puback')
+        await stage.act(() => stage.cut(leader, deaf))
+        source.publish(TOPIC, 'unanswered', 1)
+        await stage.until('it is stored', () => listener.has('unanswered'))
+        await stage.act(() => stage.rejoin(behind))
+        await stage.until('the replica has caught up', () => endAt(behind) === endAt(leader))
+        // Until the leader knows that too.
+        await stage.runFor(500)
+        await stage.world.runUntil(stage.cluster.transfer(GROUP.log + log, behind))
+        await source.gets('puback')
+        await stage.runFor(1_000)
+        listener.checkGot('answered', 'unanswered')
+      },
+    }),
+  ),
+  {
+    name: 'batches wait for room at a leader that stands still until another one leads',
+    host: { uncommittedBytesMax: 200 },
+    settings: [...oneLog('segment'), 'mqtt.receive_maximum=20'],
+    play: async (stage) => {
+      const { meta, leader } = await leadApart(stage, 'segment')
+      stage.player('listener', { subscriptions: [{ filter: 't', qos: 1 }] }, { at: () => meta.id, receiveMaximum: 1000 })
+      const sources = stage.cluster
+        .nodes()
+        .map(({ id }) => stage.player(`source-${id}`, { topics: ['t'], qos: [1], everyMs: 0 }, { at: () => id, window: 20 }))
+      await stage.ready()
+      // Nothing is committed, so the leader gives positions to batches that it cannot propose yet.
+      await stage.act(() => {
+        for (const node of stage.others(leader)) stage.cut(leader, node)
+      })
+      await stage.runFor(600)
+      await stage.act(() => leader.pause(3_000))
+      await stage.runFor(2_500)
+      stage.cluster.peers.heal()
+      await stage.runFor(1_000)
+      for (const source of sources) source.silence()
+    },
+  },
+]
+
+interface Cast {
+  readonly log: number
+  /** Leads all of the metadata. */
+  readonly meta: BrokerNode
+  /** Leads the log. */
+  readonly leader: BrokerNode
+  /** The third one that votes in the log. */
+  readonly follower: BrokerNode
+  /** Those without a vote in it. */
+  readonly learners: readonly BrokerNode[]
+}
+
+/** So that the way to the log can be bad while that to the metadata is good. */
+async function leadApart(stage: Stage, storage: StorageType): Promise<Cast> {
+  const nodes = stage.cluster.nodes()
+  const { engine, host } = must(nodes[0]?.program, 'all nodes serve')
+  const log = must(engine.logOf(storage, TOPIC), 'stripes are there from the start')
+  const { voters } = must(
+    host.groups().find(({ id }) => id === GROUP.log + log),
+    'every node follows each stripe',
+  ).conf
+  const [meta, leader, follower] = nodes.filter(({ id }) => voters.includes(id)) as [BrokerNode, BrokerNode, BrokerNode]
+  for (const group of [GROUP.metadata, GROUP.offset, GROUP.data]) await stage.world.runUntil(stage.cluster.transfer(group, meta))
+  await stage.world.runUntil(stage.cluster.transfer(GROUP.log + log, leader))
+  await stage.runFor(1_000)
+  return { log, meta, leader, follower, learners: nodes.filter(({ id }) => !voters.includes(id)) }
+}
+
+async function listen(stage: Stage, node: BrokerNode): Promise<Puppet> {
+  const listener = new Puppet(stage, 'listener')
+  await listener.connect(node)
+  await listener.subscribe(TOPIC)
+  return listener
+}

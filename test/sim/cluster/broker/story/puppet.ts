@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// A client whose every packet a story chooses, for what hangs on the moment at which one of them is sent. The oracle knows nothing of it: the story counts what it gets.
+import type { Packet } from 'mqtt-packet'
+import type { ClientConnection } from '../../../client-connection.ts'
+import type { BrokerNode } from '../broker-cluster.ts'
+import { type Stage, StoryFailure } from './stage.ts'
+
+export class Puppet {
+  readonly #stage: Stage
+  readonly #id: string
+  readonly #payloads: string[] = []
+  /** Of its latest connection, those that nobody has waited for yet. */
+  #answers: Packet['cmd'][] = []
+  #connection: ClientConnection | undefined
+
+  constructor(stage: Stage, id: string) {
+    this.#stage = stage
+    this.#id = id
+  }
+
+  /** Goes on with its session there. An earlier connection is left to itself. */
+  async connect(node: BrokerNode): Promise<void> {
+    const answers: Packet['cmd'][] = []
+    const connection: ClientConnection = this.#stage.connect(this.#id, node.id, {
+      opened: () =>
+        connection.send({
+          cmd: 'connect',
+          protocolId: 'MQTT',
+          protocolVersion: 5,
+          clientId: this.#id,
+          clean: false,
+          keepalive: 0,
+          properties: { sessionExpiryInterval: 3600 },
+        }),
+      packet: (packet) => {
+        if (packet.cmd === 'publish') this.#payloads.push(packet.payload.toString())
+        else answers.push(packet.cmd)
+      },
+      lost: () => {},
+    })
+    this.#connection = connection
+    this.#answers = answers
+    await this.gets('connack')
+  }
+
+  /** At QoS 0, so that it gets each record of a log once. */
+  async subscribe(topic: string): Promise<void> {
+    this.#connection?.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 0 }] })
+    await this.gets('suback')
+  }
+
+  /** Always with the same packet id, as clients do that take the lowest free one. */
+  publish(topic: string, payload: string, qos: 1 | 2, dup = false): void {
+    this.#connection?.send({ cmd: 'publish', topic, payload, qos, dup, retain: false, messageId: 1 })
+  }
+
+  release(): void {
+    this.#connection?.send({ cmd: 'pubrel', messageId: 1 })
+  }
+
+  async gets(answer: Packet['cmd']): Promise<void> {
+    await this.#stage.until(`${this.#id} gets ${answer}`, () => this.#answers.includes(answer))
+    this.#answers.splice(this.#answers.indexOf(answer), 1)
+  }
+
+  has(payload: string): boolean {
+    return this.#payloads.includes(payload)
+  }
+
+  checkGot(...payloads: readonly string[]): void {
+    if (this.#payloads.join() !== payloads.join()) throw new StoryFailure(`${this.#id} got [${this.#payloads}], not [${payloads}]`)
+  }
+}
