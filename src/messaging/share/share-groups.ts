@@ -231,11 +231,16 @@ export class ShareGroups implements ShareRegistry {
 
   /** The client is back as far as one group goes. Returns what is still with it. */
   returnedTo(group: ShareGroup, uid: number): readonly HeldRecord[] {
-    const clientId = this.#away.get(uid)?.clientId
+    const clientId = this.awayClientId(uid)
     if (clientId === undefined) return group.takeHeld(uid)
     const others = this.returned(uid).filter((other) => other !== group)
     this.left(uid, clientId, new Set(others))
     return group.takeHeld(uid)
+  }
+
+  /** Undefined unless the client of the session is away, and has something of a group. */
+  awayClientId(uid: number): string | undefined {
+    return this.#away.get(uid)?.clientId
   }
 
   /** Uid of the session under which a client that is away has something of a group. */

@@ -16,6 +16,14 @@ export interface GuestOutlet {
 
 interface SeatHolder extends Holder {
   readonly seat: GuestSeat | undefined
+  /** The session that has the record, while its client is back and has no seat yet. */
+  readonly returning?: Returning
+}
+
+interface Returning {
+  readonly uid: number
+  /** Undefined when the client was not known to be away. */
+  readonly clientId: string | undefined
 }
 
 export interface GuestDescription {
@@ -208,10 +216,11 @@ export class GuestGroup {
     if (!this.#isElsewhere(uid)) this.#shares.leave(this.group, uid)
   }
 
-  /** What is still with a client that is back. It is with nobody until the client has its seat. */
+  /** What is still with a client that is back. It is given to nobody else until the client has its seat. */
   recall(uid: number): readonly HeldRecord[] {
+    const returning = { uid, clientId: this.#shares.awayClientId(uid) }
     const records = this.#shares.returnedTo(this.group, uid)
-    for (const { log, position, qos } of records) this.#held.set(log, position, { seat: undefined, qos })
+    for (const { log, position, qos } of records) this.#held.set(log, position, { seat: undefined, qos, returning })
     return records
   }
 
@@ -246,6 +255,8 @@ export class GuestGroup {
       this.#shares.leftGroup(this.group, uid, clientId)
     }
     this.#seats.clear()
+    for (const returning of new Set(this.#held.holders().map((who) => who.returning)))
+      if (returning !== undefined) this.#holdAgain(returning)
     for (const { log, position, qos } of this.#held.records()) this.#earlier.set(log, position, { qos })
     for (const record of this.#held.records(({ seat }) => seat?.hasMoved === true))
       this.#earlier.set(record.log, record.position, asUnsent(record))
@@ -266,6 +277,19 @@ export class GuestGroup {
     this.strand()
     this.group.giveUp(this.#takeEarlier())
     this.part()
+  }
+
+  /** The client that was back has not got its seat here. Its node will not tell of what was recalled, which may have been sent: that stays with the session. */
+  #holdAgain(returning: Returning): void {
+    const { uid, clientId } = returning
+    if (this.#isElsewhere(uid)) {
+      for (const { log, position } of this.group.memberOf(uid)?.holds?.(this.group.number) ?? NO_RECORDS) this.#held.take(log, position)
+      return
+    }
+    const records = this.#held.records((who) => who.returning === returning)
+    for (const { log, position } of records) this.#held.take(log, position)
+    this.group.hold(uid, records)
+    if (clientId !== undefined) this.#shares.leftGroup(this.group, uid, clientId)
   }
 
   /** Whether the session has a seat, and none of these. */

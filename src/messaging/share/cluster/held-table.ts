@@ -29,6 +29,11 @@ export class HeldTable<Who extends Holder> {
     return who
   }
 
+  /** One for each record. */
+  holders(): readonly Who[] {
+    return [...this.#logs.values()].flatMap((ofLog) => [...ofLog.values()])
+  }
+
   /** All there are, or those that `isMeant` picks, in the order in which they were given. */
   records(isMeant: (who: Who) => boolean = () => true): readonly HeldRecord[] {
     const records: HeldRecord[] = []

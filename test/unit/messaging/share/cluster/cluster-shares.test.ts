@@ -80,6 +80,37 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     assert.equal(node.own.size, 0)
   })
 
+  test('what is with a client that is back stays its own when the stream breaks before it has its seat', async (t) => {
+    const cluster = await ShareCluster.start(3)
+    t.after(() => cluster.stop())
+    const [other, returning] = [new TestMember(1, { qos: 2 }), new TestMember(2, { qos: 2, persistent: true })]
+    other.hasRoom = false
+    returning.isQuick = false
+    const others = await cluster.node(1).join(NAME, other)
+    const left = (await cluster.node(2).join(NAME, returning)) as ClusterGroup
+    cluster.publish(2, 2)
+    await until(() => returning.got.length === 2)
+    left.hold(returning.uid, returning.holds(left.number))
+    left.seatAway(returning.uid, 2)
+    cluster.node(2).shares.left(returning.uid, returning.clientId, new Set([left]))
+    await until(() => cluster.node(1).own.awayUid(returning.clientId) !== undefined)
+    other.hasRoom = true
+    others.resume()
+
+    const group = await cluster.node(3).shares.claim(left.shared)
+    assert.ok(group)
+    await group.recall(returning.uid)
+    cluster.breakStreams(1, 3)
+    await group.recall(returning.uid)
+    assert.deepEqual(
+      group.held(returning.uid).map(({ position }) => position),
+      [0, 1],
+    )
+    cluster.publish(1, 2)
+    await until(() => other.got.includes(2))
+    assert.deepEqual(other.got, [2])
+  })
+
   test('a member without room has no more than its window, and gets what is left when it goes on', async () => {
     const { cluster, members } = await startWith([1, 2, 3], { windowMax: 10 })
     const [stuck, ...others] = members as [TestMember, ...TestMember[]]
