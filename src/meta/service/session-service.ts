@@ -95,7 +95,7 @@ export class SessionService {
         if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPENINGS_MAX) throw error
         await this.#passBehind(request)
         const found = await this.#openingAfter(epochBefore, request)
-        // Others have opened the session since, perhaps after this opening: it must not be taken from them.
+        // Others have opened the session since, perhaps after this opening: it must not be taken from them. Or they may have ended it, and published its will.
         if (found === 'others') throw error
         if (found !== undefined) return found
       }
@@ -133,14 +133,15 @@ export class SessionService {
     return uid === uidOfOpening(epoch, this.#data.indexOf(this.#groupOf(key)), this.#data.length)
   }
 
-  /** What an opening of this broker has made of the session; undefined when nobody has opened it. */
+  /** What an opening of this broker has made of the session; undefined when nobody has opened it, or when to open it again does no harm. */
   async #openingAfter(epoch: number, request: OpenSessionRequest): Promise<Opening | 'others' | undefined> {
     const group = this.#groupOf(request)
     // The reply to a command may be ahead of the replica of this node.
     await group.barrier()
     const record = await group.kv.get(group.keys.session(request))
     const session = record && decodeSession(record)
-    if (session === undefined || session.epoch <= epoch) return undefined
+    if (session === undefined) return request.will !== undefined && (await this.#hasOpenedAfter(epoch, group)) ? 'others' : undefined
+    if (session.epoch <= epoch) return undefined
     this.#lastEpochs.set(group, Math.max(this.#lastEpochs.get(group) ?? 0, session.epoch))
     if (!isSame(session.owner, request.owner)) return 'others'
     if (!isAsAsked(session, request)) {
@@ -154,6 +155,11 @@ export class SessionService {
       return true
     })
     return { session, present: !this.#hasBegunWith(session, request), previous: undefined, isRecovered: true, subscriptions }
+  }
+
+  /** Whether the group has opened any session since. One that has ended leaves no other trace. */
+  async #hasOpenedAfter(epoch: number, group: GroupClient): Promise<boolean> {
+    return decodeCount(await group.kv.get(group.keys.sessionCounter)) > epoch
   }
 
   async #opened(request: OpenSessionRequest, reply: Opening, displace: Displace | undefined): Promise<OpenedSession> {

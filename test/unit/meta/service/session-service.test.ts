@@ -2,6 +2,7 @@
 // Sessions: takeover, fencing, expiry, wills and cursors, as brokers see them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
@@ -78,6 +79,26 @@ describe('opening a session', () => {
     const again = await service.openSession(opening('c', { owner: B }))
     assert.deepEqual([again.present, again.session.uid, again.previous?.owner], [true, session.uid, A])
   })
+
+  for (const wasDone of [true, false])
+    it(`with a will, and no session to be found, is ${wasDone ? 'not tried again when it may have been done and ended' : 'tried again when nothing was opened since'}`, async () => {
+      const { service, data } = await createMetaNode()
+      const [group] = data as [FakeGroup]
+      const propose = group.propose.bind(group)
+      const endByOthers = async (): Promise<void> => {
+        const { uid, epoch } = must(await service.findSession(client('c')), 'it was opened').session
+        await service.endSession(client('c'), uid, epoch)
+      }
+      group.propose = (bytes, waiter) => {
+        group.propose = propose
+        const giveUp = (): void => waiter.failed(new PlatformError(ERROR_CODES.outcomeUnknown, 'no answer came in time'))
+        if (wasDone) propose(bytes, { committed: () => void endByOthers().then(giveUp), failed: giveUp })
+        else giveUp()
+      }
+      const opened = service.openSession(opening('c', { will: will('w', 0) }))
+      await (wasDone ? assert.rejects(opened, { code: ERROR_CODES.outcomeUnknown }) : opened)
+      assert.equal((await service.findSession(client('c'))) === undefined, wasDone)
+    })
 
   it('is not misled by its own first copy that arrives late', async () => {
     const { service, data } = await createMetaNode()
