@@ -23,6 +23,10 @@ it('nodes with archives lose and repeat nothing under faults, and every step of 
   assert.deepEqual(missed, [])
 })
 
+it('2060: a late opening takes a session over while it owes a will, and the connection whose will is dropped by that is accepted', async () => {
+  await new ArchiveSimulation({ seed: 2060 }).run()
+})
+
 it('a run with archives gives the same hash when it is run again', async () => {
   const hashes = []
   for (let time = 0; time < 2; time++) hashes.push((await new ArchiveSimulation({ seed: 14 }).run()).hash)

@@ -144,6 +144,8 @@ async function settlePrevious(context: BrokerContext, opened: OpenedSession): Pr
   if (previous !== undefined) context.away.returned(previous)
   if (session.owed !== undefined) {
     await context.away.settleOwed(session)
+    // A session owes one will at most: an opening that came meanwhile has dropped that of this connection, which therefore must not be accepted.
+    if (context.sessions.isDisplaced(session.clientId, session.epoch)) throw new Error('another connection has taken it over meanwhile')
     return { ...opened, session: { ...session, owed: undefined } }
   }
   if (previous?.will !== undefined && endsWill(opened)) await context.wills.publishTaken(previous, previous.will)

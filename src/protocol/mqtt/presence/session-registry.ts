@@ -97,6 +97,11 @@ export class SessionRegistry {
     if (slot.session !== undefined && slot.session.epoch < epoch) await slot.session.giveUp()
   }
 
+  /** Whether the session that is being opened here with this epoch has been opened again since, as far as this node knows. */
+  isDisplaced(clientId: string, epoch: number): boolean {
+    return epoch < (this.#slots.get(clientId)?.displacedBy ?? 0)
+  }
+
   /** The connection is gone: it does not wait any more, and holds no place that another could have. */
   leave(clientId: string, claimant: object): void {
     const waiting = this.#slots.get(clientId)?.waiting ?? []
