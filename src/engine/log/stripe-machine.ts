@@ -204,7 +204,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   requireHeld(from: Position): void {
-    if (this.holdings.own === undefined || from >= this.heldFrom) return
+    if (!this.isPartial || from >= this.heldFrom) return
     throw new PlatformError(ERROR_CODES.notReady, `this node does not keep the older records of log ${this.log}; another one does`)
   }
 

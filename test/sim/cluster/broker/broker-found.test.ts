@@ -17,6 +17,7 @@ const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [70_228, 'a node that has just started says that a log which it does not know yet is empty'],
   [310_034, 'a message that an ended session left without an answer comes after those of the next session, as it may'],
   [402_026, 'a node that is asked for a shared group before it has registered ends itself'],
+  [406_156, 'a broker node that is given a snapshot during a read takes the records that it has skipped for lost'],
 ]
 
 for (const [seed, what] of FOUND)
