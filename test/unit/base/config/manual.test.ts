@@ -20,11 +20,14 @@ const sections = new Set([...defaults.keys()].filter((path) => path.includes('.'
 /** Names of headers and user properties, which look like keys. */
 const HEADERS: readonly string[] = [...Object.values(PROPERTY_HEADER), 'mqtt.topic', 'kafka.key', 'kafka.partition', 'kafka.offset']
 
+/** Fields of the answers of searches, which look like keys too. */
+const FIELDS: readonly string[] = ['meta.next', 'meta.reason', 'meta.scanned', 'meta.skipped']
+
 /** `mqtt.bind` and `mqtt.bind = "0.0.0.0"`, in text and in examples. */
 const keysIn = (text: string): readonly string[] =>
   [...text.matchAll(/(?:`|^)([a-z_]+(?:\.[a-z_]+)+)(?=`| = )/gm)]
     .map(([, key = '']) => key)
-    .filter((key) => sections.has(key.split('.')[0] ?? '') && !HEADERS.includes(key))
+    .filter((key) => sections.has(key.split('.')[0] ?? '') && !HEADERS.includes(key) && !FIELDS.includes(key))
 
 const UNITS: Readonly<Record<string, number>> = {
   bytes: 1,
