@@ -29,7 +29,8 @@ export class ArchivedSearches {
   /** As `EngineClient.positionAt`. */
   async positionAt(machine: StripeMachine, timeMs: number, local: Position): Promise<Position> {
     const all = seriesFor(machine, EVERYTHING, 0)
-    const to = localFrom(machine, all)
+    // Not where the series end: up to here the local search may have had no record to go by.
+    const to = Math.min(Math.max(machine.start, machine.archive.thinnedTo), machine.end)
     if (all.length === 0 || local > to) return local
     return await machine.replacement.read(async () => {
       // The local search ends at the beginning of a stretch that has left the disk, however old its records are.

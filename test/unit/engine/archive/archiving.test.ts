@@ -114,6 +114,19 @@ test('a time is found in packs, among local records, and in the gap that packs h
   assert.equal(await one.during(one.engine.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
 })
 
+test('a time is found in packs when their series has ended before the log begins', async () => {
+  const one = await ArchivingNode.start([PLANT], { retention: { maxAgeMs: 5 * SECOND, maxBytes: 0, intervalMs: SECOND } })
+  const timeMs = one.node.clock.nowMs
+  await one.write(SEGMENT, ['plant/1'], 10)
+  await one.pass(20 * SECOND)
+  one.setTopics([])
+  await one.pass(SECOND)
+  await one.write(SEGMENT, ['office/1'], 10)
+  await one.pass(20 * SECOND)
+  assert.equal(await one.during(one.engine.positionAt(SEGMENT, timeMs)), 0)
+  assert.equal(await one.during(one.engine.positionAt(SEGMENT, one.node.clock.nowMs)), 20)
+})
+
 test('records past the age of their topic are not read, and a pack goes when all its topics are past theirs', async () => {
   const one = await ArchivingNode.start([
     { ...PLANT, filter: 'plant/1', maxAge: 30 * SECOND },
