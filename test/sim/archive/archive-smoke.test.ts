@@ -23,6 +23,10 @@ it('nodes with archives lose and repeat nothing under faults, and every step of 
   assert.deepEqual(missed, [])
 })
 
+it('4082: a search by time that ends inside a chunk does not pass the rest of that chunk', async () => {
+  await new ArchiveSimulation({ seed: 4082 }).run()
+})
+
 it('2060: a late opening takes a session over while it owes a will, and the connection whose will is dropped by that is accepted', async () => {
   await new ArchiveSimulation({ seed: 2060 }).run()
 })

@@ -34,10 +34,12 @@ export class ArchivedSearches {
     if (all.length === 0 || local > to) return local
     return await machine.replacement.read(async () => {
       // The local search ends at the beginning of a stretch that has left the disk, however old its records are.
-      const [chunk] = await must(machine.stored, 'a log with archives is stored').log.chunks(local, to, 1)
+      const { log } = must(machine.stored, 'a log with archives is stored')
+      // From the tail it gives the position of a batch, which may lie inside a chunk.
+      const [chunk] = await log.chunks(await log.chunkBaseAt(local), to, 1)
       // A packed record may have the time of the first record of its chunk.
       const found = await Promise.all(all.map((series) => this.#positionIn(machine, series, timeMs - CHUNK_SPAN_MS_MAX, to)))
-      return Math.min(chunk?.base ?? to, ...found)
+      return Math.min(Math.max(local, chunk?.base ?? to), ...found)
     })
   }
 
