@@ -197,11 +197,12 @@ function inFlightFromPublisher(): StoredState {
         await sender.publish(`${place}/once`, '', { qos: 2, packetId: 100 + at, dup: true })
       }
       const counter = await sameSession(port, 'counter')
+      // An end in each topic: there is no order between logs, and one that is read from an archive comes later.
       const marker = await passingClient(port)
-      await marker.publish('end/of/once', 'end', { qos: 1 })
-      const messages = await counter.receiveUntil('end')
+      for (const topic of topicsOf(LASTING, 'once')) await marker.publish(topic, 'end', { qos: 1 })
+      const messages = await receiveUntilEach(counter, topicsOf(LASTING, 'once'), 'end')
       const topics = messages
-        .slice(0, -1)
+        .filter(({ payload }) => payload !== 'end')
         .filter(isLasting)
         .map(({ topic }) => topic)
       assert.deepEqual(topics.toSorted(), topicsOf(LASTING, 'once').toSorted())
