@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // One request of a question: its walks through the logs, its budget, and its jobs for the thread.
+
+import { within } from '#base/deadline'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
 import type { Mistake, Question, SearchRange } from '#contract/client/search-client'
-import { within } from './deadline.ts'
 import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
 import type { Criteria, Grouping, JobRecords, Matches, SieveJob, SieveResults, Sums } from './sieve-job.ts'

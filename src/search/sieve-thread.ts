@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The one thread that all searches of a node share. It has one job at a time, so when it dies or overruns, only the request of that job fails (D-941).
+
+import { within } from '#base/deadline'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Thread, Threads } from '#base/port/threads'
-import { within } from './deadline.ts'
 import type { SieveJob, SieveResults } from './sieve-job.ts'
 
 const MODULE = 'dist/roles/search-thread.js'

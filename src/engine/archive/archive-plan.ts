@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the settings of topics say about archives: which topics go where, and how long they are kept here and there.
+
 import { FilterList } from '#base/filter-list'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Archives } from '#contract/client/pack-store'
 import { Selection, type SelectionRule } from '../log/archived/selection.ts'
+import { FilterSet } from '../log/filter-set.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** With more pairs of tables than this, nobody looks which of them have topics in common. */
@@ -88,7 +90,8 @@ export class ArchivePlan {
       const last = items.findIndex(({ filter }) => covers(filterLevels(filter), taken))
       if (last < 0) longestMs = Math.max(longestMs, ofArchive)
       for (const table of last < 0 ? items : items.slice(0, last + 1))
-        if (overlaps(filterLevels(table.filter), taken) && !isLeftOut(table, selection)) longestMs = Math.max(longestMs, ageOf(table))
+        if (overlaps(filterLevels(table.filter), taken) && selection.mayMatch(new FilterSet([table.filter])))
+          longestMs = Math.max(longestMs, ageOf(table))
     }
     return longestMs
   }
@@ -111,11 +114,4 @@ function selectionOf(tables: readonly TopicArchiving[], archive: string): Select
   const shields = (filter: string, at: number): boolean =>
     taken.some((other) => other.at > at && overlaps(filterLevels(filter), other.levels))
   return new Selection(rules.filter(({ filter, isTaken }, at) => isTaken || shields(filter, at)))
-}
-
-/** Whether a selection has never taken the topics of a table. */
-function isLeftOut({ filter }: TopicArchiving, { rules }: Selection): boolean {
-  const levels = filterLevels(filter)
-  const first = rules.find((rule) => (rule.isTaken ? overlaps : covers)(filterLevels(rule.filter), levels))
-  return first?.isTaken !== true
 }

@@ -4,8 +4,10 @@
 // Of a log of type rocksdb that is everything. One of type segment has its records in the Raft log, so its snapshot is as of the first entry that has any: the replica is
 // sent the entries from there on and makes the index itself. With it come the records that have moved into the store (clearing.ts), and what the log remembers
 // beside its records, as of now. To apply older entries to newer tables leads to the same tables, as entries set values and never add to them.
+
 import { must } from '#base/assert'
 import { prefixEnd } from '#base/bytes'
+import { pagesOf } from '#base/kv-pages'
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { encodePairs, installPairs, type StateSnapshot } from '#raft'
@@ -16,7 +18,6 @@ import type { StoredLog } from './stored-log.ts'
 /** Of the pairs. Another one may be written only when all members of the cluster know it (R55). */
 export const LOG_SNAPSHOT_FORMAT = 1
 
-const READ_PAIRS = 64
 const CHUNKS_STEP = 1000
 
 /** Where the snapshot of a log of type segment ends. */
@@ -65,7 +66,7 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotC
       return base === undefined || position === undefined || (position >= state.start && position < base.end)
     }
     const read = hasRecords ? [main, ...others] : others
-    const chunks = encodePairs(pagesOf({ key: keys.state, value: encodeState(state) }, read, isSent))
+    const chunks = encodePairs(barePages({ key: keys.state, value: encodeState(state) }, read, isSent))
     return { index: state.appliedIndex, formatVersion: LOG_SNAPSHOT_FORMAT, chunks, close }
   } catch (error) {
     await close()
@@ -78,16 +79,14 @@ export async function installLogSnapshot(kv: Kv, { log, keys }: StoredLog, chunk
   await installPairs(kv, { range: keysOfLog(log), prefixBytes: LOG_PREFIX_BYTES, record: keys.state, what: `log ${log}` }, chunks)
 }
 
-async function* pagesOf(
+async function* barePages(
   state: KvPair,
   iterators: readonly KvIterator[],
   isSent: (pair: KvPair) => boolean,
 ): AsyncGenerator<readonly KvPair[], void> {
   const bare = ({ key, value }: KvPair): KvPair => ({ key: key.subarray(LOG_PREFIX_BYTES), value })
   yield [bare(state)]
-  for (const iterator of iterators)
-    for (let page = await iterator.next(READ_PAIRS); page.length > 0; page = await iterator.next(READ_PAIRS))
-      yield page.filter(isSent).map(bare)
+  for (const iterator of iterators) for await (const page of pagesOf(iterator)) yield page.filter(isSent).map(bare)
 }
 
 async function baseOf(log: StoredLog): Promise<Base> {

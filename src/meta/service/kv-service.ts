@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The key-value store of the cluster on a node that has a replica of it. Writes and linearizable reads may be asked for on any such node; stale reads
 // and watches are answered from what this one has applied.
+
+import { within } from '#base/deadline'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -28,7 +30,6 @@ import { inClientSession, openClientSession } from '../command/client-session-co
 import type { Command } from '../command/command.ts'
 import { checkKey, checkSpan, checkTransaction, transactKv } from '../command/kv-command.ts'
 import { KvWrites } from '../kv/kv-writes.ts'
-import { within } from './deadline.ts'
 import type { GroupClient } from './group-client.ts'
 import { KvHistory } from './kv-history.ts'
 import { KvWatcher } from './kv-watch.ts'
@@ -158,6 +159,10 @@ export class KvService extends KvWrites implements KvClient {
 
   #within<T>({ deadlineMs }: KvCallOptions, call: () => Promise<T>): Promise<T> {
     if (deadlineMs === undefined && this.#group.isEndlesslyPatient) return call()
-    return within(this.#clock, deadlineMs ?? DEADLINE_MS, call())
+    const waitMs = deadlineMs ?? DEADLINE_MS
+    return within(this.#clock, waitMs, call(), () => noAnswer(waitMs))
   }
 }
+
+const noAnswer = (deadlineMs: number): PlatformError =>
+  new PlatformError(ERROR_CODES.outcomeUnknown, `no answer of the meta group within ${deadlineMs} ms`, { detail: { deadlineMs } })

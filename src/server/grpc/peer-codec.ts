@@ -2,7 +2,8 @@
 // The messages of src/contract/proto/peer.proto as bytes. Written by hand, so that frames are copied once on the way out and not at all on
 // the way in. Decoders throw `invalid`; fields that they do not know they pass over, as a newer version may send them.
 import { crc32c } from '#base/crc32c'
-import { fixed32Field, lengthPrefix, malformed, readFields, varintBytes, varintField, writeLengthPrefix } from './proto-bytes.ts'
+import { varintBytes } from '#base/varint'
+import { fixed32Field, lengthPrefix, malformed, readFields, varintField, writeLengthPrefix } from './proto-bytes.ts'
 import type { ProtocolRange } from './protocol-version.ts'
 
 /** A node as it names itself. */

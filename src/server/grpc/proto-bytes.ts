@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The part of the Protocol Buffers encoding that peer.proto needs: tags of one byte, varints, 32-bit words, and lengths with bytes.
+
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { SEVEN_BITS, varintBytes, writeVarint } from '#base/varint'
 
 const VARINT = 0
 const LENGTH_DELIMITED = 2
 const FIXED32 = 5
-const SEVEN_BITS = 0x80
 
 export interface Field {
   readonly number: number
@@ -18,22 +19,6 @@ export interface Field {
 }
 
 const NO_BYTES = Buffer.alloc(0)
-
-export function varintBytes(value: number): number {
-  assert(Number.isSafeInteger(value) && value >= 0, 'a varint is a safe, non-negative integer')
-  let bytes = 1
-  for (let rest = value; rest >= SEVEN_BITS; rest = Math.floor(rest / SEVEN_BITS)) bytes++
-  return bytes
-}
-
-/** Returns where the next byte goes. */
-export function writeVarint(into: Buffer, value: number, at: number): number {
-  let rest = value
-  let next = at
-  for (; rest >= SEVEN_BITS; rest = Math.floor(rest / SEVEN_BITS)) into[next++] = (rest % SEVEN_BITS) | SEVEN_BITS
-  into[next++] = rest
-  return next
-}
 
 export function varintField(number: number, value: number): Buffer {
   const bytes = Buffer.allocUnsafe(1 + varintBytes(value))

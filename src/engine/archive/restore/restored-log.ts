@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A log of a new cluster: it has no local records, begins behind every position that is known to have been used, and lists the packs of the old one.
+
 import { uint64Bytes } from '#base/bytes'
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
+import { putJson } from '../../log/archived/archive-keys.ts'
 import { Selection } from '../../log/archived/selection.ts'
 import type { SeriesProgress } from '../../log/archived/series.ts'
 import { encodeState } from '../../log/key-layout.ts'
@@ -62,13 +64,13 @@ export class RestoredLog {
     ]
     if (trim > 0) yield [{ key: keys.trim, value: uint64Bytes(trim) }]
     const nextSeries = Math.max(this.#known.nextSeries, ...[...series.keys()].map((id) => id + 1))
-    if (nextSeries > 0) yield [json(archiveKeys.head, { index: 0, nextSeries })]
+    if (nextSeries > 0) yield [putJson(archiveKeys.head, { index: 0, nextSeries })]
     yield* inPages(hidden)
     for (const [id, one] of series) {
       const progress = this.#progressOf(id, one)
       if (!progress.isOpen && progress.packs === 0) continue
-      yield [json(archiveKeys.definition(id), one.definition), json(archiveKeys.progress(id), progress)]
-      for (const packs of inPages(one.packs)) yield packs.map((pack) => json(archiveKeys.pack(id, pack.to), pack))
+      yield [putJson(archiveKeys.definition(id), one.definition), putJson(archiveKeys.progress(id), progress)]
+      for (const packs of inPages(one.packs)) yield packs.map((pack) => putJson(archiveKeys.pack(id, pack.to), pack))
     }
   }
 
@@ -79,8 +81,6 @@ export class RestoredLog {
     return { ...progress, isOpen, end: isOpen ? this.end : progress.end, packs: packs.length, bytes: sum('bytes'), records: sum('records') }
   }
 }
-
-const json = (key: Buffer, value: unknown): KvPair => ({ key, value: Buffer.from(JSON.stringify(value)) })
 
 function* inPages<Item>(items: readonly Item[]): Generator<readonly Item[], void> {
   for (let at = 0; at < items.length; at += PAGE_PAIRS) yield items.slice(at, at + PAGE_PAIRS)

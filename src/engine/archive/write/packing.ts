@@ -7,6 +7,7 @@ import type { Archive } from '#contract/client/pack-store'
 import type { Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { ArchiveContext } from '../archive-context.ts'
+import { Gate } from '../pack/cache/gate.ts'
 import { Backlog } from './backlog.ts'
 import type { Packer } from './packer.ts'
 
@@ -37,8 +38,8 @@ export class Packing {
   readonly #packer: Packer
   readonly #onDamage: (log: LogId, position: Position) => void
   readonly #works = new Map<Series, Work>()
-  /** By archive: how many packs are being made, and who is next. */
-  readonly #lines = new Map<string, { running: number; readonly waiting: (() => void)[] }>()
+  /** By archive. */
+  readonly #gates = new Map<string, Gate>()
   readonly #underWay = new Set<Promise<void>>()
 
   /** `onDamage`: local records from there on could not be read. */
@@ -150,22 +151,10 @@ export class Packing {
     if (first === undefined) return false
     const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, plan().shortestLocalAgeMs(archive.name)))
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < ageMsMax) return false
-    return await this.#inTurn(archive.name, async () =>
+    const gate = this.#gates.get(archive.name) ?? new Gate({ countMax: PACKS_AT_ONCE })
+    this.#gates.set(archive.name, gate)
+    return await gate.run(0, async () =>
       series.progress.end === from ? await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes) : true,
     )
-  }
-
-  async #inTurn<Result>(archive: string, work: () => Promise<Result>): Promise<Result> {
-    const line = this.#lines.get(archive) ?? { running: 0, waiting: [] }
-    this.#lines.set(archive, line)
-    if (line.running < PACKS_AT_ONCE) line.running++
-    else await new Promise<void>((resolve) => line.waiting.push(resolve))
-    try {
-      return await work()
-    } finally {
-      const next = line.waiting.shift()
-      if (next === undefined) line.running--
-      else next()
-    }
   }
 }

@@ -65,10 +65,8 @@ export class SeriesKeeper {
     const series = stripe.machine.archive.get(id)
     if (series === undefined) return false
     const { revision } = series.progress
-    const list = new PackList(this.#context.kv, stripe.machine)
-    await list.upToDate()
-    const [listed] = await list.after(id, pack.to - 1, 1)
-    return listed?.name === pack.name && (await this.#drop(stripe, series, revision, [pack], 0))
+    const isListed = await new PackList(this.#context.kv, stripe.machine).has(id, pack)
+    return isListed && (await this.#drop(stripe, series, revision, [pack], 0))
   }
 
   /** Takes packs off the list of their series. Their objects go later. */

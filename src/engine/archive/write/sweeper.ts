@@ -112,9 +112,6 @@ export class Sweeper {
     const progress = machine.archive.get(id)?.progress
     const isPassed = progress === undefined ? id < machine.archive.nextSeries : !progress.isOpen || progress.end > from
     if (!isPassed) return 'open'
-    const list = new PackList(this.#context.kv, machine)
-    await list.upToDate()
-    const [pack] = await list.after(id, to - 1, 1)
-    return pack?.name === name ? 'listed' : 'orphan'
+    return (await new PackList(this.#context.kv, machine).has(id, { name, to })) ? 'listed' : 'orphan'
   }
 }

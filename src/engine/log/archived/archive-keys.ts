@@ -9,7 +9,7 @@
 //         | 4                       {thinnedTo, confirmed}: what this replica alone knows
 //         | 5 series u32 to u64     a pack
 import { prefixEnd, uint64Bytes } from '#base/bytes'
-import type { KvOperation, KvRange } from '#base/port/kv'
+import type { KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { damaged, keysOfLog, LOG_PREFIX_BYTES } from '../key-layout.ts'
 
@@ -71,7 +71,7 @@ export const partOf = (key: Buffer): number | undefined => key[PREFIX_BYTES - 1]
 export const seriesOf = (key: Buffer): number => key.readUInt32BE(PREFIX_BYTES)
 export const hiddenTopicOf = (key: Buffer): string => key.toString('utf8', PREFIX_BYTES)
 
-export const putJson = (key: Buffer, value: unknown): KvOperation => ({ key, value: Buffer.from(JSON.stringify(value)) })
+export const putJson = (key: Buffer, value: unknown): KvPair => ({ key, value: Buffer.from(JSON.stringify(value)) })
 
 /** Throws dataDamaged. */
 export function parseJson<Value>(bytes: Buffer): Value {

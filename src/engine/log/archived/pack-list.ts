@@ -31,7 +31,14 @@ export class PackList {
     return pairs.map(({ value }) => parseJson<Pack>(value))
   }
 
-  /** All of them. */
+  /** Whether a series lists the pack, as of all that was applied before the call. */
+  async has(series: number, { name, to }: Pick<Pack, 'name' | 'to'>): Promise<boolean> {
+    await this.upToDate()
+    const [listed] = await this.after(series, to - 1, 1)
+    return listed?.name === name
+  }
+
+  /** All packs of a series that end after a position. */
   async *each(series: number, position: Position): AsyncGenerator<Pack, void> {
     for (let from: Position | undefined = position; from !== undefined; ) {
       const packs: readonly Pack[] = await this.after(series, from, PAGE_PACKS)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The shared groups of a broker that is one of several. Each group is handed out by one broker, the owner of its record: the others have seats there for their members. When that broker is
 // gone, one that has members goes on in its place.
-import { isPlatformError, PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -299,7 +299,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     const { name } = group.shared
     for (;;) {
       if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, `the broker stops, and has no part in '${name}' any more`)
-      const desk = await this.#lookForDesk(group).catch(forgiven)
+      const desk = await this.#lookForDesk(group).catch(ignoreFailure)
       if (desk !== undefined) {
         group.attach(desk)
         // A session that is over may have one saved that was dropped, and sessions that are open have another one of its name.
@@ -413,7 +413,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     if (record?.owner === undefined || record.owner.node !== this.#side.standing.life.node) return
     if (this.#taking.has(name) || this.#disowning.has(name)) return
     this.#disowning.add(name)
-    await this.#closeRecord(record).catch(forgiven)
+    await this.#closeRecord(record).catch(ignoreFailure)
     this.#disowning.delete(name)
   }
 
@@ -449,12 +449,6 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
       }
     }
   }
-}
-
-/** It is tried again: the metadata may be changing its leader. */
-function forgiven(error: unknown): undefined {
-  if (!isPlatformError(error)) throw error
-  return undefined
 }
 
 const NOBODY: Subscribed = Object.freeze({ uid: 0, clientId: '' })

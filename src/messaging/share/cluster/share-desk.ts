@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The broker that hands out, for those that have members of its groups: serves their streams, and keeps what they had when a stream breaks.
 import { assertNever } from '#base/assert'
-import { isPlatformError } from '#base/error'
+import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ClusterStanding } from '#contract/client/cluster-standing'
 import type { DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/rpc'
@@ -248,7 +248,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
   async #join({ id, group: number, name }: Extract<MemberCall, { readonly call: 'join' }>): Promise<void> {
     const { shares } = this.#services
     const known = this.#services.isTaking(name) ? undefined : shares.named(name)
-    const group = known && (await shares.claim(known.shared, true).catch(forgiven))
+    const group = known && (await shares.claim(known.shared, true).catch(ignoreFailure))
     if (group === undefined || this.#isEnded) {
       if (group !== undefined) shares.settle(group, true)
       else if (shares.named(name) === undefined) this.#services.missed(name)
@@ -271,14 +271,8 @@ class GuestStream implements DuplexListener, GuestOutlet {
       await this.#services.saver.saveNow(group)
       this.#answer(group.isDisplaced || !group.stored ? { id, refused: true } : { id })
     } catch (error) {
-      forgiven(error)
+      ignoreFailure(error)
       this.#answer({ id, refused: true })
     }
   }
-}
-
-/** The other node tries again. */
-function forgiven(error: unknown): undefined {
-  if (!isPlatformError(error)) throw error
-  return undefined
 }

@@ -1,26 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Numbers of variable length: seven bits in a byte, the lowest first, the high bit set in all bytes but the last. All safe integers that are not negative.
+// Sequences of numbers of variable length (base/varint.ts) and of bytes.
+
 import { assert } from '#base/assert'
 import { copyBytes } from '#base/byte-copier'
+import { varintBytes, writeVarint } from '#base/varint'
 
 /** A difference as a number that is not negative: 0, -1, 1, -2 become 0, 1, 2, 3. */
 export const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
 export const unzigzag = (value: number): number => (value % 2 === 1 ? -(value + 1) / 2 : value / 2)
-
-export function varintBytes(value: number): number {
-  let count = 1
-  for (let limit = 0x80; value >= limit; limit *= 0x80) count++
-  return count
-}
-
-/** Returns the place after the number. */
-export function writeVarint(into: Buffer, value: number, from: number): number {
-  let at = from
-  let rest = value
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) into[at++] = (rest & 0x7f) | 0x80
-  into[at] = rest
-  return at + 1
-}
 
 export class VarintWriter {
   #bytes = Buffer.allocUnsafe(256)
