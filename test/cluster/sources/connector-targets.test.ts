@@ -8,6 +8,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { connectAsync, type MqttClient } from 'mqtt'
 import pg from 'pg'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { FaultProxy } from '../fault-proxy.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD as DATABASE_PASSWORD, startPostgresql } from './user-servers.ts'
 
@@ -91,16 +92,22 @@ suite('targets of connectors', () => {
     }
     const { api, client } = await startNode(context)
     const first = await start()
-    await api.set('bridge', { type: 'mqtt', filter: 'plant/#', url: `mqtt://127.0.0.1:${port}`, topic: 'site/${topic}' })
+    // Keeps the connector from the second server until that has its subscriber.
+    const way = await FaultProxy.open(context, port)
+    await api.set('bridge', { type: 'mqtt', filter: 'plant/#', url: `mqtt://127.0.0.1:${way.port}`, topic: 'site/${topic}' })
     await api.until('bridge', ({ state }) => state === 'running')
     await client.publishAsync('plant/1', 'one', { qos: 1, properties: { userProperties: { unit: 'C' } } })
     assert.deepEqual(await first.message, ['site/plant/1', 'one', 'C'])
+    // The subscriber may have the message before the connector has its PUBACK, without which it would send it again.
+    await api.until('bridge', ({ written }) => written === 1)
+    way.inject({ kind: 'stop' })
     first.process.kill('SIGKILL')
     await once(first.process, 'exit')
     await first.reader.endAsync(true)
     await client.publishAsync('plant/1', 'two', { qos: 0 })
     await api.until('bridge', ({ state }) => state === 'retrying')
     const second = await start()
+    way.heal()
     assert.equal((await second.message)[1], 'two')
   })
 
