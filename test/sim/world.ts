@@ -2,13 +2,15 @@
 // The simulated world: pops the next virtual event, runs it, lets every promise job that follows from it run, then checks.
 //
 // One real `setImmediate` ends an event: it comes only when the promise and next-tick queues are empty, however long the
-// chains of promises are (T2). It costs 0.8 microseconds, which is less than what an event does.
+// chains of promises are (T2).
 import { assert } from '#base/assert'
 import { type EventKind, EventQueue, type EventRank, type WorldEvent } from './event-queue.ts'
 import type { Life } from './life.ts'
 import { Poison } from './poison.ts'
 import { SimRandom } from './random.ts'
 import { Trace } from './trace.ts'
+
+const TURNS_AT_ONCE_MAX = 256
 
 /** An invariant of the system under test is broken, or the system threw where no caller was left to catch. */
 export class SimFailure extends Error {
@@ -167,22 +169,30 @@ export class World {
   async #loop(done: () => boolean): Promise<void> {
     assert(!this.#running, 'a world runs once at a time')
     this.#running = true
+    let hasRunEvent = false
     try {
-      await this.#turn()
-      while (!done()) {
-        this.#lifted?.install()
-        this.#lifted = undefined
-        const event = this.#queue.pop()
-        if (event === undefined) throw new SimFailure('nothing will ever happen again, and the run is not done')
-        if (this.#runEvent(event)) {
-          await this.#turn()
-          for (const check of this.#checkers) check()
-        }
-        if (this.#failure !== undefined) throw this.#failure
-      }
+      await repeatInTurns(this.#setImmediate, () => {
+        if (hasRunEvent) for (const check of this.#checkers) check()
+        if (hasRunEvent && this.#failure !== undefined) throw this.#failure
+        hasRunEvent = this.#runNext(done)
+        return hasRunEvent
+      })
     } finally {
       this.#running = false
     }
+  }
+
+  /** Runs the next event that is not cancelled or put off. False when the run is done instead. */
+  #runNext(done: () => boolean): boolean {
+    while (!done()) {
+      this.#lifted?.install()
+      this.#lifted = undefined
+      const event = this.#queue.pop()
+      if (event === undefined) throw new SimFailure('nothing will ever happen again, and the run is not done')
+      if (this.#runEvent(event)) return true
+      if (this.#failure !== undefined) throw this.#failure
+    }
+    return false
   }
 
   /** False when there was nothing to run. */
@@ -225,12 +235,6 @@ export class World {
     if (!this.#endedDuringEvent) this.fail(reason)
   }
 
-  #turn(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#setImmediate(resolve)
-    })
-  }
-
   #startRunning(): void {
     this.#running = true
     this.#setImmediate(() => {
@@ -238,4 +242,32 @@ export class World {
       void this.#loop(() => this.#queue.size === 0)
     })
   }
+}
+
+/**
+ * Calls `step` until it returns false or throws, each time in an immediate of its own. Node empties its queues of promises and reports
+ * rejections between two immediates, also between those that were set together: these spare a round of its loop, and the system call in it.
+ */
+function repeatInTurns(immediately: typeof setImmediate, step: () => boolean): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let turnsLeft = 0
+    let turnsAtOnce = 1
+    let isOver = false
+    const setTurns = (): void => {
+      for (; turnsLeft < turnsAtOnce; turnsLeft++) immediately(turn)
+      turnsAtOnce = Math.min(turnsAtOnce * 2, TURNS_AT_ONCE_MAX)
+    }
+    const turn = (): void => {
+      if (isOver) return
+      try {
+        isOver = !step()
+        if (isOver) resolve()
+        else if (--turnsLeft === 0) setTurns()
+      } catch (error) {
+        isOver = true
+        reject(error)
+      }
+    }
+    setTurns()
+  })
 }
