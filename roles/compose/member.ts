@@ -8,7 +8,7 @@ import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer } from '#contract/client/rpc'
-import { type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
+import { type BrokerLives, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
 import {
   ADMIN_SERVICE,
   type AddressBook,
@@ -99,7 +99,17 @@ export function composeMember(
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
-  const options = { node: nodeId, boot: bootEpoch, server, client, others, members: conf, replicas, ...catalogue }
+  const options = {
+    node: nodeId,
+    boot: bootEpoch,
+    lives: livesOf(service, standing),
+    server,
+    client,
+    others,
+    members: conf,
+    replicas,
+    ...catalogue,
+  }
   const stripes: RaftGroup[] = []
   const shared = { founders, groups: stripes, options, copies: stores.copies }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
@@ -143,6 +153,14 @@ export function composeMember(
 /** How many nodes are to vote in a log. */
 const votesOf = (log: number, engine: EngineService | undefined, replicas: ReplicaCounts): number =>
   engine?.partitions.replicasOf(log) ?? replicas.ofLog(engine?.describe(log) ?? {})
+
+/** What the logs are told of the lives of brokers. */
+const livesOf = (service: MetaService, standing: Controller): BrokerLives => ({
+  areFencedInLogs: () => service.knowsLogFences,
+  own: () => standing.life.bootEpoch,
+  lastFenced: (node) => standing.lastFenced(node),
+  follow: (fenced) => standing.follow({ fenced, cutOff: () => undefined }),
+})
 
 /** What the logs know of their replicas. */
 const holdingsOf = (service: MetaService, engine: EngineService | undefined): ReplicaHoldings => ({

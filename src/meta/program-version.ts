@@ -15,6 +15,9 @@ export const PARTITIONS_SINCE = 4
 /** Archives came with this version: before, a member would stop at the first entry about them. */
 export const ARCHIVES_SINCE = 5
 
+/** Logs take fences since this version: before, a member writes under the boot of its process, which any fence would forbid. */
+export const LOG_FENCES_SINCE = 5
+
 /** Types of commands that came after version 1, with the version that they came with. */
 const COMMANDS_SINCE: ReadonlyMap<number, number> = new Map([
   [COMMAND.openOwnSession, 2],

@@ -18,6 +18,7 @@ export type Transmit = (
 ) => void
 
 interface Waiting {
+  readonly boot: number
   readonly number: number
   batch: RecordBatch
   readonly done: (outcome: AppendOutcome) => void
@@ -31,7 +32,7 @@ const WINDOW = 8
 
 export class AppendLane {
   readonly #log: LogId
-  readonly #boot: number
+  readonly #boot: () => number
   readonly #transmit: Transmit
   /** Unanswered, by number. */
   readonly #waiting: Waiting[] = []
@@ -42,7 +43,8 @@ export class AppendLane {
   #isHeld = true
   #lastNumber = 0
 
-  constructor(log: LogId, boot: number, transmit: Transmit) {
+  /** `boot` may rise. A batch keeps the one under which it was appended. */
+  constructor(log: LogId, boot: () => number, transmit: Transmit) {
     this.#log = log
     this.#boot = boot
     this.#transmit = transmit
@@ -58,7 +60,7 @@ export class AppendLane {
   }
 
   append(batch: RecordBatch, done: (outcome: AppendOutcome) => void, nowMs: number): void {
-    this.#waiting.push({ number: ++this.#lastNumber, batch, done, sinceMs: nowMs, isSent: false })
+    this.#waiting.push({ boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs: nowMs, isSent: false })
     if (!this.#isHeld) this.#send()
   }
 
@@ -88,15 +90,16 @@ export class AppendLane {
 
   #send(): void {
     while (!this.#isHeld && this.#sentCount < WINDOW && this.#sentCount < this.#waiting.length) {
-      const next = this.#waiting[this.#sentCount++] as Waiting
-      const lowest = (this.#waiting[0] as Waiting).number
+      const next = this.#waiting[this.#sentCount] as Waiting
+      const { boot, number: lowest } = this.#waiting[0] as Waiting
+      // A log that has seen a later boot does not answer for the batches of an earlier one.
+      if (next.boot !== boot) return
+      this.#sentCount++
       // The first copy may lie in the log of this node: its bytes must not change any more.
       if (next.isSent) next.batch = next.batch.copy()
       next.isSent = true
       const attempt = this.#attempt
-      this.#transmit(this.#log, { boot: this.#boot, number: next.number, lowest }, next.batch, (answer) =>
-        this.#answered(next, attempt, answer),
-      )
+      this.#transmit(this.#log, { boot, number: next.number, lowest }, next.batch, (answer) => this.#answered(next, attempt, answer))
     }
   }
 
@@ -107,7 +110,8 @@ export class AppendLane {
       const isBusy = answer.kind === 'rejected' && answer.reason === 'busy'
       for (const { done } of this.#take(append, isBusy ? Number.POSITIVE_INFINITY : 1)) done(answer)
       this.#send()
-    } else if (attempt === this.#attempt) this.#isHeld = true
+    } else if (answer.kind === 'refused' && answer.reason === 'fenced') this.giveUp(Number.POSITIVE_INFINITY, 'busy')
+    else if (attempt === this.#attempt) this.#isHeld = true
   }
 
   #take(first: Waiting, count: number): readonly Waiting[] {

@@ -5,9 +5,10 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RpcClient } from '#contract/client/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { AppendNumber, NumberedOutcome } from '../log/append-number.ts'
+import type { AppendNumber, Fence, NumberedOutcome } from '../log/append-number.ts'
 import { AppendLane, type LeaderAnswer } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
+import type { Fences } from './fences.ts'
 
 /** Stands for the leader of a log that has none. */
 export const NOBODY: NodeId = 0
@@ -22,20 +23,23 @@ const PATIENCE_MS = 10_000
 /** The replica that this node has of a log. */
 export interface ReplicaHere {
   appendNumbered(number: AppendNumber, batch: RecordBatch, done: (outcome: NumberedOutcome) => void): void
+  /** Rejects with notLeader where the log is not led. */
+  fence(fences: readonly Fence[]): Promise<void>
 }
 
 export interface AppendLanesOptions {
   readonly node: NodeId
-  /** Larger at every start of this node. */
-  readonly boot: number
+  readonly fences: Pick<Fences, 'boot' | 'areTakenBy' | 'hand'>
   /** Who leads a log, as far as it is known here. */
   readonly leaderOf: (log: LogId) => NodeId
-  readonly replicaOf: (log: LogId) => ReplicaHere
+  readonly replicaOf: (log: LogId) => Pick<ReplicaHere, 'appendNumbered'>
 }
 
 interface Route {
   readonly lane: AppendLane
   leader: NodeId
+  /** The lane is held until the log has taken the fences. */
+  lacksFences: boolean
   /** Until the next early look; from LOOK_MS on there is none. Begins anew when a batch is stored. */
   retryMs: number
   retry: Timer | undefined
@@ -65,8 +69,14 @@ export class AppendLanes {
     }
     const route = this.#routes.get(log) ?? this.#newRoute(log)
     const wasEmpty = route.lane.isEmpty
+    // Every will has a sequence. Like a retained value, it must not be followed by what a fenced broker has taken earlier.
+    const lacksFences = (batch.hasSequences || batch.hasRetained) && !this.#options.fences.areTakenBy(log)
+    if (lacksFences) {
+      route.lacksFences = true
+      route.lane.hold()
+    }
     route.lane.append(batch, done, this.#clock.monotonic())
-    if (!wasEmpty) return
+    if (!wasEmpty && !lacksFences) return
     this.#busy.set(log, route)
     this.#direct(log, route)
     this.#timer ??= this.#clock.after(LOOK_MS, this.#look)
@@ -107,26 +117,34 @@ export class AppendLanes {
 
   /** Sends what is unanswered to the leader that there is now, unless it has it already. */
   #direct(log: LogId, route: Route): void {
-    const leader = this.#options.leaderOf(log)
+    const { leaderOf, fences } = this.#options
+    const leader = leaderOf(log)
     if (leader === route.leader && !route.lane.isHeld) return
     route.leader = leader
+    route.lacksFences &&= !fences.areTakenBy(log)
     if (leader === NOBODY) {
       route.lane.hold()
       this.#retrySoon(log, route)
-    } else route.lane.begin()
+    } else if (route.lacksFences) fences.hand(log, leader, () => this.#directAgain(log, route))
+    else route.lane.begin()
+  }
+
+  #directAgain(log: LogId, route: Route): void {
+    if (!route.lane.isEmpty) this.#direct(log, route)
   }
 
   #retrySoon(log: LogId, route: Route): void {
     if (route.retry !== undefined || route.retryMs >= LOOK_MS || route.lane.isEmpty || this.#isStopped) return
     route.retry = this.#clock.after(route.retryMs, () => {
       route.retry = undefined
-      if (!route.lane.isEmpty) this.#direct(log, route)
+      this.#directAgain(log, route)
     })
     route.retryMs *= 2
   }
 
   #newRoute(log: LogId): Route {
-    const { node, boot, replicaOf } = this.#options
+    const { node, fences, replicaOf } = this.#options
+    const boot = (): number => fences.boot
     const lane: AppendLane = new AppendLane(log, boot, (_log, number, batch, answerLane) => {
       const { leader } = route
       const answer = (given: LeaderAnswer): void => {
@@ -137,7 +155,7 @@ export class AppendLanes {
       if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, answer)
       else this.#streamTo(leader).append(log, number, batch, answer)
     })
-    const route: Route = { lane, leader: NOBODY, retryMs: FIRST_RETRY_MS, retry: undefined }
+    const route: Route = { lane, leader: NOBODY, lacksFences: false, retryMs: FIRST_RETRY_MS, retry: undefined }
     this.#routes.set(log, route)
     return route
   }

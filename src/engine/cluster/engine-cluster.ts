@@ -17,7 +17,8 @@ import type { GroupMembers } from '#raft'
 import { AppendLanes, NOBODY } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
 import { DistantReads, type LogReads, type LogSearches } from './distant-reads.ts'
-import { createLogService, encodePlace, type LedLogs, RETAINED_CALL } from './log-service.ts'
+import { type BrokerLives, encodeFences, FENCE_CALL, Fences } from './fences.ts'
+import { createLogService, encodePlace, fenceHere, type LedLogs, RETAINED_CALL } from './log-service.ts'
 import { Passing } from './passing.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
 
@@ -25,6 +26,7 @@ export interface EngineClusterOptions {
   readonly node: NodeId
   /** Larger at every start of this node. */
   readonly boot: number
+  readonly lives: BrokerLives
   readonly server: RpcServer
   readonly client: RpcClient
   /** The other nodes of the cluster, as of now. */
@@ -50,6 +52,8 @@ const START_MS_MAX = 5_000
 /** Retained values that a leader has not stored after this time were not acknowledged either. */
 const RETAINED_MS_MAX = 10_000
 const RETRY_MS = 50
+/** A leader that has not taken fences after this time is asked again. */
+const FENCE_MS_MAX = 2_000
 /** Whoever wants a message that is not here yet waits so long, and is better off at another node then. */
 const REACH_MS_MAX = 5_000
 /** A reader that must know all that was committed waits so long for leaders. */
@@ -70,6 +74,7 @@ export class EngineCluster {
   /** The catalogue of logs has a replica here, as they have. */
   readonly #catalogue: Replicas
   readonly #groups = new Map<LogId, ReplicaGroup>()
+  readonly #fences: Fences
   readonly #lanes: AppendLanes
   readonly #logs: LogsHere
   readonly #passing: Passing
@@ -80,16 +85,25 @@ export class EngineCluster {
   #placed = 0
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LogsHere) {
-    const { node, boot, client, server } = options
+    const { node, boot, lives, client, server } = options
     this.#clock = clock
     this.#options = options
     this.#logs = logs
     this.#replicas = new Replicas(clock)
     this.#catalogue = new Replicas(clock)
     this.#catalogue.add(CATALOGUE, { leader: NOBODY, readIndex: () => options.directory.upToDate() })
+    this.#fences = new Fences({
+      processBoot: boot,
+      lives,
+      members: () => [node, ...options.others()],
+      send: async (leader, log, fences) => {
+        if (leader === node) await fenceHere(logs, log, fences)
+        else await client.unary(leader, `${LOG_SERVICE}/${FENCE_CALL}`, encodeFences(log, fences), FENCE_MS_MAX)
+      },
+    })
     this.#lanes = new AppendLanes(client, clock, {
       node,
-      boot,
+      fences: this.#fences,
       leaderOf: (log) => this.#replicas.leaderOf(log),
       replicaOf: (log) => must(logs.replicaOf(log), 'only logs with a replica here are appended to'),
     })
@@ -117,6 +131,7 @@ export class EngineCluster {
     this.#replicas.remove(log)
     this.#groups.delete(log)
     this.#lanes.remove(log)
+    this.#fences.remove(log)
   }
 
   /** Where a new log is to be. Nodes that answer vote before those that do not, and another one stands first for election each time; with `isLedHere` this node does, if it can. */

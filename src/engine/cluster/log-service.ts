@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What this node does for others as the leader of logs: it takes their batches, and tells when retained values are in the metadata.
+// What this node does for others as the leader of logs: it takes their batches and fences, and tells when retained values are in the metadata.
 import { readUint64, writeUint64 } from '#base/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer, RpcService, UnaryHandler } from '#contract/client/rpc'
+import type { Fence } from '../log/append-number.ts'
 import type { ReplicaHere } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
 import { type AppendAnswer, decodeRequest, encodeAnswers } from './append-wire.ts'
 import { type LogReads, type LogSearches, serveReads, serveSearches } from './distant-reads.ts'
+import { decodeFences, FENCE_CALL } from './fences.ts'
 import { PASSING_STREAM } from './passing-source.ts'
 
 export const RETAINED_CALL = 'retainedUpTo'
@@ -36,6 +38,14 @@ export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService
         return NOTHING
       },
     ],
+    [
+      FENCE_CALL,
+      async (request) => {
+        const { log, fences } = decodeFences(request)
+        await fenceHere(logs, log, fences)
+        return NOTHING
+      },
+    ],
   ]),
   serverStream: new Map(),
   duplex: new Map<string, DuplexHandler>([
@@ -45,6 +55,13 @@ export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService
 })
 
 const NOTHING = Buffer.alloc(0)
+
+/** Rejects with notLeader where the log is not led, or not known yet. */
+export async function fenceHere(logs: LedLogs, log: LogId, fences: readonly Fence[]): Promise<void> {
+  const replica = logs.replicaOf(log)
+  if (replica === undefined) throw new PlatformError(ERROR_CODES.notLeader, `log ${log} is not known to this node`)
+  await replica.fence(fences)
+}
 
 /** Another node that has batches for logs that are led here. */
 class Writer implements DuplexListener {

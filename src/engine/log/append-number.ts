@@ -22,9 +22,12 @@ export interface AppendNumber {
 /** What an entry says of its writer. */
 export type EntryNumber = Omit<AppendNumber, 'lowest'>
 
+/** A log that has taken it refuses the batches of that node which have a lower boot. */
+export type Fence = Pick<AppendNumber, 'node' | 'boot'>
+
 export type NumberedOutcome =
   | AppendOutcome
-  /** Certainly not stored. 'notLeader': another replica takes it. 'outOfOrder': one before it is missing. 'fenced': a later life of the node has written. */
+  /** Certainly not stored. 'notLeader': another replica takes it. 'outOfOrder': one before it is missing. 'fenced': a later life of the node has written, or the log has taken a fence. */
   | { readonly kind: 'refused'; readonly reason: 'notLeader' | 'outOfOrder' | 'fenced' }
 
 export const NOT_LEADER: NumberedOutcome = { kind: 'refused', reason: 'notLeader' }

@@ -5,8 +5,18 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import type { ProposalWaiter } from './append.ts'
+import type { Fence } from './append-number.ts'
 import type { ArchiveChange } from './archived/series.ts'
-import { encodeArchiveChange, encodeForget, encodeHold, encodeRelease, encodeRemove, encodeTrim, type Release } from './control-record.ts'
+import {
+  encodeArchiveChange,
+  encodeFence,
+  encodeForget,
+  encodeHold,
+  encodeRelease,
+  encodeRemove,
+  encodeTrim,
+  type Release,
+} from './control-record.ts'
 import type { HoldingChange } from './holding-table.ts'
 
 interface WaitingRelease extends Release {
@@ -62,6 +72,11 @@ export class ControlProposals {
       const committed = (_index: number, reply: unknown): void => resolve((reply as readonly boolean[])[0] === true)
       this.#submit(encodeHold(change), { committed, failed: reject, ...(term !== undefined && { term }) })
     })
+  }
+
+  /** Resolves once it is committed in this term, and applied here. */
+  fence(fence: Fence, term: number): Promise<void> {
+    return new Promise((resolve, reject) => this.#submit(encodeFence(fence), { committed: () => resolve(), failed: reject, term }))
   }
 
   /** Resolves once it is committed, with whether it has changed anything. */

@@ -4,7 +4,8 @@
 //   control := magic u32 | version u8 | kind u8 | count u32 | item *
 //   item    := publisher u64 sequence u32       kind 1, release
 //            | publisher u64                    kind 2, forget
-//            | node u32 boot u64 number u64 base position u64 end u64   kind 3, written: all records of a numbered batch were known, here, or it was rejected (writer-table.ts)
+//            | node u32 boot u64 number u64 base position u64 end u64   kind 3, written: all records of a numbered batch were known, here, or it was rejected (writer-table.ts);
+//                                                                       with the number 0, which no batch has, a fence: earlier boots of the node write no more
 //            | position u64                     kind 4, mark: the retained values of all records before it are in the metadata
 //            | publisher u64 sequence u32 epoch u64     kind 6, release on the connection of that epoch
 //            | node u32 holding u8 since u64      kind 7, hold: what the replica of a node has of the records (holding-table.ts): 0 whole, 1 newest, 2 filling
@@ -18,7 +19,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
 import { BATCH_MAGIC } from '#contract/record/record-batch'
-import type { EntryNumber } from './append-number.ts'
+import type { EntryNumber, Fence } from './append-number.ts'
 import { parseJson } from './archived/archive-keys.ts'
 import type { ArchiveChange } from './archived/series.ts'
 import { HOLDINGS, type HoldingChange } from './holding-table.ts'
@@ -86,6 +87,8 @@ export function encodeWritten({ node, boot, number, base, end }: Written): Buffe
   for (const [at, value] of [boot, number, base, end].entries()) writeUint64(bytes, value, HEADER_BYTES + 4 + 8 * at)
   return bytes
 }
+
+export const encodeFence = ({ node, boot }: Fence): Buffer => encodeWritten({ node, boot, number: 0, base: 0, end: 0 })
 
 export const encodeMark = (mark: Position): Buffer => encodePosition(KIND.mark, mark)
 

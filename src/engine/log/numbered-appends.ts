@@ -50,8 +50,7 @@ export class NumberedAppends {
   judge({ node, boot, number, lowest }: AppendNumber): Verdict {
     const underWay = this.#underWay.get(node) ?? []
     const writer = this.#table.get(node)
-    const newestBoot = underWay.at(-1)?.number.boot ?? writer?.boot
-    if (newestBoot !== undefined && boot < newestBoot) return 'fenced'
+    if (boot < Math.max(underWay.at(-1)?.number.boot ?? 0, writer?.boot ?? 0)) return 'fenced'
     let last: number | undefined
     if (writer?.boot === boot) {
       const place = writer.places.find((one) => one.number === number)

@@ -7,7 +7,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId, Position, StorageType } from '#contract/client/engine-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 import { Append, type AppendDone, type AppendOwner, later, type ProposalWaiter, type Proposer } from './append.ts'
-import { type AppendNumber, NOT_LEADER, numberedEntry } from './append-number.ts'
+import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append-number.ts'
 import type { ArchiveChange } from './archived/series.ts'
 import { ControlProposals } from './control-proposals.ts'
 import { encodeMark, encodeWritten } from './control-record.ts'
@@ -268,9 +268,15 @@ export class Stripe implements Proposals, AppendOwner {
 
   /** Says what the replica of a node is to keep from now on. Only where the log is led; resolves when this replica has applied it. */
   async setHolding(node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
-    this.#requireOpen()
-    if (!this.#leading) throw new PlatformError(ERROR_CODES.notLeader, `log ${this.machine.log} is not led by this node`)
+    this.#requireOpen(true)
     await this.#control.hold({ node, holding, since: 0 }, this.#term)
+  }
+
+  /** Resolves when no batch is proposed any more that these forbid. Only where the log is led: a follower may have applied a fence before the leader, which is the one to compare. */
+  async fence(fences: readonly Fence[]): Promise<void> {
+    this.#requireOpen(true)
+    const missing = fences.filter(({ node, boot }) => (this.machine.writers.get(node)?.boot ?? 0) < boot)
+    await Promise.all(missing.map((fence) => this.#control.fence(fence, this.#term)))
   }
 
   /** This replica, which was filling, has all records now. */
@@ -467,10 +473,10 @@ export class Stripe implements Proposals, AppendOwner {
     while (cursor.next()) if (cursor.sequence >= 0) this.machine.sequences.withdraw(cursor.publisher, cursor.sequence, cursor.position)
   }
 
-  /** Throws notReady, stopping or notFound, and notLeader when there is no other replica to pass it on to. */
-  #requireOpen(): void {
+  /** Throws notReady, stopping or notFound, and notLeader when this replica must lead and does not. Else another one is asked, if there is any. */
+  #requireOpen(mustLead = !this.#isShared): void {
     if (this.#closed !== undefined) throw new PlatformError(CLOSED_CODES[this.#closed], `log ${this.machine.log} takes no writes`)
-    if (!this.#leading && !this.#isShared) throw new PlatformError(ERROR_CODES.notLeader, `log ${this.machine.log} is not led by this node`)
+    if (mustLead && !this.#leading) throw new PlatformError(ERROR_CODES.notLeader, `log ${this.machine.log} is not led by this node`)
   }
 }
 

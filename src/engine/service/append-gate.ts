@@ -25,6 +25,11 @@ export class AppendGate {
     this.#waiting.push({ log, batch, done })
   }
 
+  /** Rejects what waits. */
+  abandon(): void {
+    for (const { done } of this.#waiting.splice(0)) done({ kind: 'rejected', reason: 'busy' })
+  }
+
   /** What has waited goes on, before anything new. */
   open(append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void): void {
     this.#isShut = false

@@ -290,6 +290,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   abandonAppends(): void {
     this.#cluster?.abandonAppends()
+    this.#gate.abandon()
+    this.#independent.abandonAppends?.()
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {

@@ -25,6 +25,8 @@ export interface OwnLogs {
   replicasOf(log: LogId): number | undefined
   /** Takes a batch for a log that has a provisional number and is not there yet. False when it is none of these. */
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean
+  /** In a cluster: rejects what `wait` has taken. */
+  abandonAppends?(): void
   /** Removes the log of that name in the catalogue with all that is in it; what is appended meanwhile is rejected. False when there is none. */
   remove(storage: StorageType, name: string): Promise<boolean>
   /** Logs there are stay, however many. */

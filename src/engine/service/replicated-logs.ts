@@ -153,6 +153,10 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     return true
   }
 
+  abandonAppends(): void {
+    for (const { appends } of this.#wanted.values()) reject(appends, 'busy')
+  }
+
   async remove(storage: StorageType, name: string): Promise<boolean> {
     const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
     if (log === undefined) return false

@@ -109,6 +109,11 @@ export class Controller implements Component, ClusterStanding {
     return this.#fenced.covers(life)
   }
 
+  /** The boot epoch of the latest life of a node that is fenced; 0 for none. */
+  lastFenced(node: number): number {
+    return this.#fenced.lastOf(node)
+  }
+
   follow(follower: StandingFollower): void {
     this.#followers.push(follower)
   }

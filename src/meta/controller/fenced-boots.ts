@@ -27,7 +27,12 @@ export class FencedBoots {
   }
 
   covers({ node, bootEpoch }: BrokerIdentity): boolean {
-    return bootEpoch <= (this.#highest.get(node) ?? 0)
+    return bootEpoch <= this.lastOf(node)
+  }
+
+  /** 0 when no life of the node is fenced. */
+  lastOf(node: number): number {
+    return this.#highest.get(node) ?? 0
   }
 
   /** Resolves when it is committed. */

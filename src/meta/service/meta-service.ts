@@ -30,7 +30,14 @@ import { topicSettingsRoutes } from '../admin/topic-settings-admin.ts'
 import { AppliedSignal } from '../applied-signal.ts'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import type { CursorSave } from '../command/cursor-command.ts'
-import { ARCHIVES_SINCE, PARTIAL_REPLICAS_SINCE, PARTITIONS_SINCE, type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
+import {
+  ARCHIVES_SINCE,
+  LOG_FENCES_SINCE,
+  PARTIAL_REPLICAS_SINCE,
+  PARTITIONS_SINCE,
+  type ProgramVersion,
+  THIS_PROGRAM,
+} from '../program-version.ts'
 import { DelayedService, delayedTable } from './delayed-service.ts'
 import { ExclusiveService } from './exclusive-service.ts'
 import { GroupClient, type GroupClientPorts, ReadPatience } from './group-client.ts'
@@ -195,6 +202,11 @@ export class MetaService implements MetaClient, Component {
   /** Whether all members know of archives. */
   get knowsArchives(): boolean {
     return this.#gate.clusterVersion >= ARCHIVES_SINCE
+  }
+
+  /** Whether all members know of fences in logs. */
+  get knowsLogFences(): boolean {
+    return this.#gate.clusterVersion >= LOG_FENCES_SINCE
   }
 
   get kv(): KvClient {

@@ -109,6 +109,15 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
+    story: 'until it is fenced',
+    name: 'a-will-is-stored-before-the-fence',
+    rule: 'Q13',
+    file: 'src/engine/cluster/append-lanes.js',
+    from: '!this.#options.fences.areTakenBy(log)',
+    to: 'false',
+  },
+  {
+    ...told,
     story: 'set forward by a day',
     name: 'a-wrong-clock-counts',
     rule: 'Q19',

@@ -7,6 +7,7 @@ import { type RecordBatch, RecordBatchBuilder } from '#contract/record/record-ba
 import { AppendLane, type LeaderAnswer } from '../../../../src/engine/cluster/append-lane.ts'
 
 interface Sent {
+  readonly boot: number
   readonly number: number
   readonly lowest: number
   readonly batch: RecordBatch
@@ -22,10 +23,10 @@ function batchOf(topic: string): RecordBatch {
 }
 
 /** A lane, what it has sent since the last look, and the outcomes by topic. */
-function openLane() {
+function openLane(boot = () => 5) {
   let sent: Sent[] = []
   const outcomes: string[] = []
-  const lane = new AppendLane(3, 5, (_log, { number, lowest }, batch, answer) => sent.push({ number, lowest, batch, answer }))
+  const lane = new AppendLane(3, boot, (_log, number, batch, answer) => sent.push({ ...number, batch, answer }))
   return {
     lane,
     outcomes,
@@ -126,6 +127,35 @@ describe('a lane of appends', () => {
     )
     first[0]?.answer(appended)
     assert.equal(outcomes.at(-1), 't1 appended')
+  })
+
+  it('sends under a later boot when all of the earlier one is answered, and sends again under the boot of the first time', () => {
+    let boot = 5
+    const { lane, append, taken } = openLane(() => boot)
+    const boots = (sent: readonly Sent[]): readonly number[] => sent.map((one) => one.boot)
+    lane.begin()
+    append('earlier')
+    boot = 6
+    append('later')
+    assert.deepEqual(boots(taken()), [5])
+    lane.begin()
+    const again = taken()
+    assert.deepEqual(boots(again), [5])
+    again[0]?.answer(appended)
+    assert.deepEqual(boots(taken()), [6])
+  })
+
+  it('gives up all that waits when its boot is fenced, and goes on under the next one', () => {
+    let boot = 5
+    const { lane, append, taken, outcomes } = openLane(() => boot)
+    lane.begin()
+    append('fenced')
+    boot = 6
+    append('behind')
+    taken()[0]?.answer({ kind: 'refused', reason: 'fenced' })
+    assert.deepEqual(outcomes, ['fenced unknown', 'behind rejected'])
+    append('next')
+    assert.deepEqual(numbers(taken()), [3])
   })
 
   it('given up together, so that nothing overtakes what is sent again: certainly not stored only when no leader was sent it', () => {

@@ -12,7 +12,7 @@ function attemptsUntil(servesAtMs: number): readonly number[] {
   const attemptsMs: number[] = []
   const lanes = new AppendLanes({} as RpcClient, clock, {
     node: 1,
-    boot: 1,
+    fences: { boot: 1, areTakenBy: () => true, hand: () => undefined },
     leaderOf: () => 1,
     replicaOf: () => ({
       appendNumbered: (_number, _batch, done) => {

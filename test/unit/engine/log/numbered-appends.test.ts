@@ -112,6 +112,25 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       assert.equal((await log.payloads()).includes('x'), false)
     })
 
+    test('a fence refuses earlier boots from the moment it is applied, also behind a batch under way and after a restart', async () => {
+      const log = await new Log(storage).start()
+      const fenced = log.stripe.fence([{ node: 2, boot: 2 }])
+      const before = log.send({ number: 1 }, one('before'))
+      await log.group.commit(1)
+      await fenced
+      const behind = log.send({ number: 2, lowest: 1 }, one('x'))
+      await log.group.commit()
+      assert.deepEqual([before.outcome, behind.outcome], [appended(0), refused('fenced')])
+      await log.stripe.fence([{ node: 2, boot: 2 }])
+      await log.stripe.machine.persist()
+
+      const restarted = await log.restart()
+      const sent = [restarted.send({ number: 2 }, one('x')), restarted.send({ boot: 2, number: 3 }, one('next life'))]
+      await restarted.group.commit()
+      assert.deepEqual([sent[0]?.outcome, sent[1]?.outcome], [refused('fenced'), appended(1)])
+      assert.deepEqual(await restarted.payloads(), ['before', 'next life'])
+    })
+
     test('a leader that has not applied what is committed does not take a message for the repetition of one whose sequence may be released', async () => {
       const log = await new Log(storage).start()
       const message = { qos: 2, publisher: 7, sequence: 5 }

@@ -16,8 +16,10 @@ export class TestLane {
   #target: { readonly replica: Replica; readonly term: number } | undefined
 
   constructor(node: number) {
-    this.lane = new AppendLane(0, 1, (_log, number, batch, answer) =>
-      this.#target?.replica.stripe.appendNumbered({ node, ...number }, batch.copy(), answer),
+    this.lane = new AppendLane(
+      0,
+      () => 1,
+      (_log, number, batch, answer) => this.#target?.replica.stripe.appendNumbered({ node, ...number }, batch.copy(), answer),
     )
   }
 

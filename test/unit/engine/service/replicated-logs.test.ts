@@ -54,6 +54,7 @@ const startNode = (
     cluster: {
       node: 1,
       boot: 1,
+      lives: { areFencedInLogs: () => true, own: () => 1, lastFenced: () => 0, follow: () => undefined },
       server: { register: () => undefined },
       client: {} as RpcClient,
       others: () => [],

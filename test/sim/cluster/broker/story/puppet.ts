@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // A client whose every packet a story chooses, for what hangs on the moment at which one of them is sent. The oracle knows nothing of it: the story counts what it gets.
-import type { Packet } from 'mqtt-packet'
+import type { IConnectPacket, Packet } from 'mqtt-packet'
 import type { ClientConnection } from '../../../client-connection.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { type Stage, StoryFailure } from './stage.ts'
+
+const FIRST_ERROR_CODE = 0x80
 
 export class Puppet {
   readonly #stage: Stage
@@ -12,6 +14,8 @@ export class Puppet {
   /** Of its latest connection, those that nobody has waited for yet. */
   #answers: Packet['cmd'][] = []
   #connection: ClientConnection | undefined
+  #lost: ClientConnection | undefined
+  #acknowledged = 0
 
   constructor(stage: Stage, id: string) {
     this.#stage = stage
@@ -19,7 +23,7 @@ export class Puppet {
   }
 
   /** Goes on with its session there. An earlier connection is left to itself. */
-  async connect(node: BrokerNode): Promise<void> {
+  async connect(node: BrokerNode, will?: IConnectPacket['will']): Promise<void> {
     const answers: Packet['cmd'][] = []
     const connection: ClientConnection = this.#stage.connect(this.#id, node.id, {
       opened: () =>
@@ -31,12 +35,16 @@ export class Puppet {
           clean: false,
           keepalive: 0,
           properties: { sessionExpiryInterval: 3600 },
+          ...(will && { will }),
         }),
       packet: (packet) => {
         if (packet.cmd === 'publish') this.#payloads.push(packet.payload.toString())
         else answers.push(packet.cmd)
+        if ((packet.cmd === 'puback' || packet.cmd === 'pubrec') && (packet.reasonCode ?? 0) < FIRST_ERROR_CODE) this.#acknowledged++
       },
-      lost: () => {},
+      lost: () => {
+        if (this.#connection === connection) this.#lost = connection
+      },
     })
     this.#connection = connection
     this.#answers = answers
@@ -54,8 +62,22 @@ export class Puppet {
     this.#connection?.send({ cmd: 'publish', topic, payload, qos, dup, retain: false, messageId: 1 })
   }
 
+  retain(topic: string, payload: string, qos: 0 | 1 | 2): void {
+    this.#connection?.send({ cmd: 'publish', topic, payload, qos, dup: false, retain: true, messageId: 1 })
+  }
+
   release(): void {
     this.#connection?.send({ cmd: 'pubrel', messageId: 1 })
+  }
+
+  /** Its latest connection has ended. */
+  get isLost(): boolean {
+    return this.#lost === this.#connection
+  }
+
+  /** How many of its messages were acknowledged as stored, on any connection. */
+  get acknowledged(): number {
+    return this.#acknowledged
   }
 
   async gets(answer: Packet['cmd']): Promise<void> {

@@ -6,6 +6,7 @@ import { NODE_STORIES } from './node-stories.ts'
 import { PAUSE_STORIES } from './pause-stories.ts'
 import { SESSION_STORIES } from './session-stories.ts'
 import type { BrokerStory } from './story.ts'
+import { WILL_STORIES } from './will-stories.ts'
 
 export const BROKER_STORIES: readonly BrokerStory[] = [
   ...PAUSE_STORIES,
@@ -13,4 +14,5 @@ export const BROKER_STORIES: readonly BrokerStory[] = [
   ...LOG_STORIES,
   ...NODE_STORIES,
   ...LATE_STORIES,
+  ...WILL_STORIES,
 ]

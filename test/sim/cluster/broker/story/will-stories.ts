@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// A device says "online" in a retained message, and its will says "offline". Whatever becomes of its node, the will is the last word of a connection.
+import { must } from '#base/assert'
+import { GROUP } from '../../../../../roles/group-ids.ts'
+import type { BrokerNode } from '../broker-cluster.ts'
+import { Puppet } from './puppet.ts'
+import { type Stage, StoryFailure } from './stage.ts'
+import type { BrokerStory } from './story.ts'
+
+const STATUS = 'status'
+const OFFLINE = { topic: STATUS, payload: 'offline', qos: 1, retain: true } as const
+/** Longer than it takes to fence a broker, and shorter than its batches wait for a leader. */
+const AWAY_MS = 9_000
+
+export const WILL_STORIES: readonly BrokerStory[] = (['stands still', 'is cut off'] as const).map(
+  (how): BrokerStory => ({
+    name: `the node of a device ${how} until it is fenced, and comes back with a message from before the will`,
+    settings: ['engine.default_storage=segment'],
+    play: async (stage) => {
+      const meta = must(stage.cluster.leaderOf(GROUP.metadata), 'the metadata has a leader')
+      const node = stage.random.pick(stage.others(meta))
+      const listener = await listen(stage, 'listener', meta)
+      const device = new Puppet(stage, 'device')
+      await device.connect(node, OFFLINE)
+      await stage.act(() => (how === 'stands still' ? node.pause(AWAY_MS) : stage.isolate(node)))
+      device.retain(STATUS, 'online', stage.random.pick([0, 1, 2] as const))
+      await stage.runFor(AWAY_MS - 1)
+      listener.checkGot('offline')
+      stage.cluster.peers.heal()
+      await stage.until('the node has closed the connection', () => device.isLost)
+      await stage.runFor(3_000)
+      listener.checkGot('offline')
+      if (device.acknowledged > 0) throw new StoryFailure('a message that is not stored was acknowledged')
+      await checkRetained(stage, meta, 'offline')
+
+      await device.connect(node, OFFLINE)
+      device.retain(STATUS, 'back', 1)
+      await device.gets('puback')
+      await checkRetained(stage, meta, 'back')
+    },
+  }),
+)
+
+async function listen(stage: Stage, id: string, node: BrokerNode): Promise<Puppet> {
+  const listener = new Puppet(stage, id)
+  await listener.connect(node)
+  await listener.subscribe(STATUS)
+  return listener
+}
+
+async function checkRetained(stage: Stage, node: BrokerNode, payload: string): Promise<void> {
+  const latecomer = await listen(stage, `expects-${payload}`, node)
+  await stage.runFor(1_000)
+  latecomer.checkGot(payload)
+}
