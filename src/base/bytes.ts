@@ -1,8 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// Integers of more than 32 bits in bytes: u64 on disk and wire, safe integers in memory.
+// Integers in bytes, big-endian. Those of more than 32 bits are u64 on disk and wire, and safe integers in memory.
 import { assert } from './assert.ts'
 
 const HIGH = 0x1_0000_0000
+
+// For the fields of each message. The methods of Buffer check their arguments, which costs several times the access; here the caller knows that the place
+// is within the bytes. A value is cut to its width, and loses its fraction.
+
+export const getUint16 = (from: Buffer, at: number): number => ((from[at] as number) << 8) | (from[at + 1] as number)
+
+export const getUint32 = (from: Buffer, at: number): number =>
+  (((from[at] as number) << 24) | ((from[at + 1] as number) << 16) | ((from[at + 2] as number) << 8) | (from[at + 3] as number)) >>> 0
+
+export function setUint16(into: Buffer, at: number, value: number): void {
+  into[at] = value >>> 8
+  into[at + 1] = value
+}
+
+export function setUint32(into: Buffer, at: number, value: number): void {
+  const bits = value | 0
+  into[at] = bits >>> 24
+  into[at + 1] = bits >>> 16
+  into[at + 2] = bits >>> 8
+  into[at + 3] = bits
+}
 
 /** Writes a safe, non-negative integer as u64, big-endian. */
 export function writeUint64(into: Buffer, value: number, at: number): void {

@@ -86,7 +86,7 @@ export function composeMessaging(
     () => clock.realtime(),
   )
   const laggards = new Laggards(config.metaAddrs.length > 0)
-  const publisher = new Publisher(store, clock, () => router.placeAgain(), retainedQuota, laggards, metrics.answered)
+  const publisher = new Publisher(store, clock, () => router.placeAgain(), retainedQuota, laggards, metrics.answered, ports.memory)
   const { mqtt } = config
   const delayed = new DelayedMessages(meta.delayed, publisher, router, sequences, ports, logger, mqtt, mayPublishDelayed, delayedWatch)
   const durableLogs = durableLogsOf(store)

@@ -10,8 +10,8 @@ import type { Memory } from '#base/port/memory'
 const STATUS_BYTES_MAX = 8192
 /** Traffic counts as bulk for a while after each so many bytes. */
 const BULK = { bytes: 16 * 1024 * 1024, lastsMs: 2_000 } as const
-/** What the heap and the buffers may grow by between two full collections during bulk traffic, and the bounds of that as a share of the heap. */
-const BULK_GROWTH = { bytes: 128 * 1024 * 1024, percentMin: 30, percentMax: 400 } as const
+/** What the heap and the buffers may grow by between two full collections during bulk traffic, less on a small machine, and the bounds of that as a share of the heap. */
+const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
 
 export class NodeMemory implements Memory {
   readonly machineBytes: number
@@ -54,7 +54,7 @@ export class NodeMemory implements Memory {
     this.#bulkBytes += bytes
     if (this.#bulkBytes < BULK.bytes) return
     this.#bulkBytes = 0
-    const percent = Math.round((100 * BULK_GROWTH.bytes) / this.heapBytes())
+    const percent = Math.round((100 * Math.min(BULK_GROWTH.bytes, this.machineBytes * BULK_GROWTH.machineShare)) / this.heapBytes())
     setFlagsFromString(`--heap-growing-percent=${Math.min(Math.max(percent, BULK_GROWTH.percentMin), BULK_GROWTH.percentMax)}`)
     clearTimeout(this.#bulkEnd)
     this.#bulkEnd = setTimeout(() => setFlagsFromString('--heap-growing-percent=0'), BULK.lastsMs).unref()

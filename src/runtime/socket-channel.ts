@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Channel, ChannelHandler, ClientCertificate, Transport } from '#base/port/network'
 import { destroySocket, remoteOf } from './socket.ts'
+import { pauseSocket, readShared, sharedReader } from './socket-input.ts'
 import { SocketOutput } from './socket-output.ts'
 
 const CHANNEL = Symbol('channel')
@@ -52,6 +53,7 @@ export class SocketChannel implements Channel {
     socket.on('drain', onDrain)
     socket.on('data', onData)
     socket.on('end', onEnd)
+    if (transport === 'tcp' && channel.#handler.borrowsChunks === true) readShared(socket, onSharedData)
   }
 
   localHost(): string | undefined {
@@ -66,6 +68,11 @@ export class SocketChannel implements Channel {
     if (this.#output.queuedBytes > 0) this.#drainOwed = true
   }
 
+  lend(bytes: Buffer): boolean {
+    this.write(bytes)
+    return this.#output.queuedBytes === 0
+  }
+
   writeAll(pieces: readonly Buffer[]): void {
     if (!this.#socket.writable) return
     this.#output.writeAll(pieces)
@@ -77,7 +84,7 @@ export class SocketChannel implements Channel {
   }
 
   pause(): void {
-    if (!this.#ending) this.#socket.pause()
+    if (!this.#ending) pauseSocket(this.#socket)
   }
 
   resume(): void {
@@ -136,6 +143,8 @@ const handlerOf = (handler: ChannelHandler | undefined): ChannelHandler => must(
 function onData(this: Socket, chunk: Buffer): void {
   SocketChannel.received((this as ChannelSocket)[CHANNEL], chunk)
 }
+
+const onSharedData = sharedReader(onData)
 
 function onEnd(this: Socket): void {
   SocketChannel.ended((this as ChannelSocket)[CHANNEL])

@@ -203,7 +203,7 @@ export class Endpoint implements Channel {
     if (this.#transit.length > 0) {
       const chunk = this.#transit.take(this.#chunkLength())
       this.#world.trace.mixBytes(chunk)
-      if (!this.peer.#ending) this.peer.#handler.onData(chunk)
+      if (!this.peer.#ending) hand(this.peer.#handler, chunk)
       if (!this.#inert()) this.#take()
       else if (!this.#closed) this.#scheduleDelivery()
     } else if (this.#ending) {
@@ -230,4 +230,11 @@ export class Endpoint implements Channel {
   #reads(): boolean {
     return !this.#inert() && !this.#ending && !this.#paused
   }
+}
+
+/** A chunk that is only lent is overwritten afterwards, as the next read of a real socket would. */
+function hand(handler: ChannelHandler, chunk: Buffer): void {
+  const given = handler.borrowsChunks === true ? Buffer.from(chunk) : chunk
+  handler.onData(given)
+  if (given !== chunk) given.fill(0xee)
 }

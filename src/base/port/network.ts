@@ -19,7 +19,9 @@ export type CloseReason = 'done' | 'goingAway' | 'protocolError' | 'policy' | 't
 
 /** What the owner of a channel is told. No call comes after `onClose`. */
 export interface ChannelHandler {
-  /** Bytes that arrived. The chunk belongs to the handler and is not reused. */
+  /** True when `onData` is done with its chunk when it returns: the transport may then read the next one into the same memory. */
+  readonly borrowsChunks?: boolean
+  /** Bytes that arrived. Unless it borrows them, the chunk belongs to the handler. */
   onData(chunk: Buffer): void
   /** So many bytes have come of something that is told when it is whole: the peer is there, and busy. Transports without such things do not call it. */
   onPart?(bytes: number): void
@@ -40,6 +42,8 @@ export interface Channel {
   readonly certificate: ClientCertificate | undefined
   /** Queues bytes, which must not change afterwards. */
   write(bytes: Buffer): void
+  /** As `write`. True when the bytes have all been taken, so that their memory may be used again. Only channels of TCP and TLS have it. */
+  lend?(bytes: Buffer): boolean
   /** As `write` for each piece, but in one call of the system where it takes them. Only channels of TCP and TLS have it. */
   writeAll?(pieces: readonly Buffer[]): void
   /** Bytes queued and not yet taken by the transport. */

@@ -16,7 +16,7 @@
 // A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
 import { assert } from '#base/assert'
 import { ByteCopier } from '#base/byte-copier'
-import { readUint64, writeUint64 } from '#base/bytes'
+import { getUint16, getUint32, readUint64, setUint16, setUint32, writeUint64 } from '#base/bytes'
 import { crc32c } from '#base/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -218,15 +218,15 @@ export class RecordCursor {
     const at = this.#next
     if (at >= this.#end) return false
     const bytes = this.#bytes
-    const length = bytes.readUInt32BE(at)
+    const length = getUint32(bytes, at)
     if (length < RECORD_HEADER_BYTES || at + length > this.#end) throw damaged('a record runs past the end of its batch')
     this.start = at
     this.end = this.#next = at + length
-    this.topic = bytes.readUInt16BE(at + 4)
-    const attributes = bytes.readUInt16BE(at + 6)
+    this.topic = getUint16(bytes, at + 4)
+    const attributes = getUint16(bytes, at + 6)
     this.attributes = attributes
-    this.position = this.#base + bytes.readUInt32BE(at + 8)
-    this.publisher = bytes.readUInt32BE(at + 12) * 0x1_0000_0000 + bytes.readUInt32BE(at + 16)
+    this.position = this.#base + getUint32(bytes, at + 8)
+    this.publisher = getUint32(bytes, at + 12) * 0x1_0000_0000 + getUint32(bytes, at + 16)
     let body = at + RECORD_HEADER_BYTES
     this.count = 1
     this.expiryMs = 0
@@ -288,6 +288,8 @@ export class RecordBatchBuilder {
   #attributes = 0
   #topics: string[] = []
   readonly #topicIndex = new Map<string, number>()
+  /** The index that was looked up last: the messages of one chunk mostly have one topic. */
+  #lastTopic = 0
   readonly #copier = new ByteCopier()
 
   constructor(initialBytes = 4096) {
@@ -305,8 +307,12 @@ export class RecordBatchBuilder {
 
   /** Index of a topic in the batch being built; -1 when no further topic fits. */
   topic(name: string): number {
+    if (this.#lastTopic < this.#topics.length && this.#topics[this.#lastTopic] === name) return this.#lastTopic
     const known = this.#topicIndex.get(name)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      this.#lastTopic = known
+      return known
+    }
     if (this.#topics.length === BATCH_TOPICS_MAX) return -1
     this.#topicIndex.set(name, this.#topics.length)
     return this.#topics.push(name) - 1
@@ -335,12 +341,12 @@ export class RecordBatchBuilder {
     const length = RECORD_HEADER_BYTES + payload + (optional === 0 ? 0 : optionalBytes(optional, headers, key))
     const bytes = this.#room(length)
     let at = this.#at
-    bytes.writeUInt32BE(length, at)
-    bytes.writeUInt16BE(topic, at + 4)
-    bytes.writeUInt16BE(attributes, at + 6)
-    bytes.writeUInt32BE(delta, at + 8)
-    bytes.writeUInt32BE(Math.floor(publisher / 0x1_0000_0000), at + 12)
-    bytes.writeUInt32BE(publisher >>> 0, at + 16)
+    setUint32(bytes, at, length)
+    setUint16(bytes, at + 4, topic)
+    setUint16(bytes, at + 6, attributes)
+    setUint32(bytes, at + 8, delta)
+    setUint32(bytes, at + 12, publisher / 0x1_0000_0000)
+    setUint32(bytes, at + 16, publisher)
     at += RECORD_HEADER_BYTES
     if (optional !== 0) at = writeOptional(bytes, at, optional, expiryMs, sequence, epoch, headers, key)
     this.#at = this.#copier.copy(bytes, at, source, start, end)

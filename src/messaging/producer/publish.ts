@@ -2,6 +2,7 @@
 // The way in: messages of one loop turn become one batch for each log, and one append. While an append is under way the next batch
 // grows, so that batches are as large as the disk is slow (D7).
 import type { Clock } from '#base/port/clock'
+import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ATTRIBUTE, RecordBatchBuilder } from '#contract/record/record-batch'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
@@ -75,6 +76,7 @@ export class Publisher {
   #pendingBytes = 0
   readonly #laggards: Laggards
   readonly #answered: AnswerMeter | undefined
+  readonly #memory: Pick<Memory, 'noteBulk'> | undefined
 
   constructor(
     store: Pick<ShardStore, 'append'>,
@@ -83,6 +85,7 @@ export class Publisher {
     quota?: RetainedQuota,
     laggards: Laggards = new Laggards(),
     answered?: AnswerMeter,
+    memory?: Pick<Memory, 'noteBulk'>,
   ) {
     this.#store = store
     this.#clock = clock
@@ -91,6 +94,7 @@ export class Publisher {
     this.#quota = quota
     this.#laggards = laggards
     this.#answered = answered
+    this.#memory = memory
   }
 
   /** Bytes handed in and not yet settled: the measure for back-pressure on publishers. */
@@ -212,6 +216,7 @@ export class Publisher {
     const batch = lane.builder.build()
     this.traffic.note(batch)
     const bytes = batch.bytes.length
+    this.#memory?.noteBulk?.(bytes)
     lane.owners = []
     lane.tags = []
     lane.retained = 0

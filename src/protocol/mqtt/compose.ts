@@ -9,7 +9,15 @@ import type { MetaClient } from '#contract/client/meta-client'
 import type { ShareClient } from '#contract/client/share-client'
 import { type BrokerIdentity, EXPIRY_NEVER } from '#contract/record/session'
 import type { ShardStore } from '#messaging'
-import { encodeMessageProperties, OutgoingPublish, PACKET_SIZE_MAX, PropertyCursor, prepareReplies, READER_LIMITS } from './codec/index.ts'
+import {
+  encodeMessageProperties,
+  OutgoingPublish,
+  PACKET_SIZE_MAX,
+  PropertyCursor,
+  prepareReplies,
+  READER_LIMITS,
+  SpareBuffers,
+} from './codec/index.ts'
 import { type ClusterParts, composeCluster } from './compose-cluster.ts'
 import type { BrokerContext, MqttSettings } from './context.ts'
 import { AwaySessions } from './presence/away-sessions.ts'
@@ -103,6 +111,7 @@ export function composeBroker(
     readerLimits: { ...READER_LIMITS, packetSizeMax: settings.maxPacketSize, topicLevelsMax: mqtt.topicLevelsMax },
     propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
     outgoingPublish: new OutgoingPublish(),
+    spareBuffers: new SpareBuffers(),
     topicBytes: new TopicBytes(),
   }
   return { context, operation, cluster }

@@ -18,6 +18,9 @@ import { Authority, type IssuedPair } from '../../cluster/certificates.ts'
 export class Peer implements ChannelHandler {
   readonly channel: Channel
   readonly closes: (Error | undefined)[] = []
+  readonly borrowsChunks: boolean
+  /** In which chunks have come. */
+  readonly memories = new Set<ArrayBufferLike>()
   received = ''
   drains = 0
   ends = 0
@@ -25,12 +28,14 @@ export class Peer implements ChannelHandler {
   partBytes = 0
   #wake: () => void = () => undefined
 
-  constructor(channel: Channel) {
+  constructor(channel: Channel, borrowsChunks = false) {
+    this.borrowsChunks = borrowsChunks
     this.channel = channel
   }
 
   onData(chunk: Buffer): void {
     this.received += chunk.toString('latin1')
+    this.memories.add(chunk.buffer)
     this.#wake()
   }
 
@@ -89,10 +94,10 @@ export class Bench {
   }
 
   /** What the listener logs goes to `lines`. */
-  static async open(context: TestContext, options: ListenOptions, lines: string[] = []): Promise<Bench> {
+  static async open(context: TestContext, options: ListenOptions, lines: string[] = [], borrowsChunks = false): Promise<Bench> {
     const bench = new Bench(new NodeNetwork(recordingLogger(lines)).listener(options), options.transport)
     await bench.listener.start((channel) => {
-      const peer = new Peer(channel)
+      const peer = new Peer(channel, borrowsChunks)
       bench.#arrivals.push(peer)
       bench.#arrived()
       return peer

@@ -46,9 +46,16 @@ for (const [transport, options] of optionsOf) {
       await bench.listener.stop()
     })
   })
+}
 
-  describe(`channel over ${transport}`, () => {
-    const pair = async (context: TestContext) => (await Bench.open(context, options())).pair()
+const channelKinds = [...optionsOf].flatMap(([transport, options]) =>
+  (transport === 'tcp' ? [false, true] : [false]).map((borrows) => ({ transport, options, borrows })),
+)
+
+for (const { transport, options, borrows } of channelKinds) {
+  describe(`channel over ${transport}${borrows ? ' whose owner borrows chunks' : ''}`, () => {
+    const open = (context: TestContext) => Bench.open(context, options(), [], borrows)
+    const pair = async (context: TestContext) => (await open(context)).pair()
 
     it('carries bytes both ways, and names its peer and its transport', async (context) => {
       const { stream, socket, peer } = await pair(context)
@@ -84,7 +91,7 @@ for (const [transport, options] of optionsOf) {
     })
 
     it('pause holds back the bytes of the peer, resume lets them in', async (context) => {
-      const bench = await Bench.open(context, options())
+      const bench = await open(context)
       const { stream, peer } = await bench.pair()
       peer.channel.pause()
       stream.write('held')
@@ -154,6 +161,46 @@ for (const [transport, options] of optionsOf) {
 }
 
 describe('bare sockets', () => {
+  it('owners that borrow chunks get them in one buffer, on this version of Node.js', async (context) => {
+    const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' }, [], true)
+    const pairs = [await bench.pair(), await bench.pair()]
+    for (const { stream, peer } of pairs) {
+      stream.write('lent')
+      await peer.until(() => peer.received === 'lent')
+    }
+    assert.equal(new Set(pairs.flatMap(({ peer }) => [...peer.memories])).size, 1)
+  })
+
+  it('borrowed chunks keep their order and content through pauses, while others are read', async (context) => {
+    const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' }, [], true)
+    const { stream, peer } = await bench.pair()
+    const sent = Array.from({ length: 200_000 }, (_, at) => at).join()
+    peer.channel.pause()
+    stream.end(sent)
+    while (peer.received.length < sent.length) {
+      await bench.barrier()
+      const { length } = peer.received
+      peer.channel.resume()
+      await peer.until(() => peer.received.length > length)
+      peer.channel.pause()
+    }
+    peer.channel.resume()
+    await peer.until(() => peer.closes.length > 0)
+    assert.ok(peer.received === sent)
+  })
+
+  it('lent bytes are free when the system has taken them, and not before', async (context) => {
+    const { stream, peer } = await (await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })).pair()
+    stream.pause()
+    const bytes = Buffer.alloc(10_000)
+    let count = 0
+    while (peer.channel.lend?.(bytes.fill(count++)) === true);
+    assert.ok(count > 1)
+    peer.channel.end(60_000)
+    const expected = Array.from({ length: count }, (_, at) => Buffer.alloc(bytes.length, at))
+    assert.ok(Buffer.concat(await stream.toArray()).equals(Buffer.concat(expected)))
+  })
+
   it('a write that the system takes at once owes no drain', async (context) => {
     const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })
     const { stream, peer } = await bench.pair()

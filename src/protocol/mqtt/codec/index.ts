@@ -35,5 +35,6 @@ export {
   prepareReplies,
   type ReplyNotes,
 } from './reply.ts'
+export { SpareBuffers } from './spare-buffers.ts'
 export { traceparentIn, withTraceparent } from './trace-property.ts'
 export { type EncodedPublish, encodePublish, OutgoingPublish, PacketWriter } from './writer.ts'

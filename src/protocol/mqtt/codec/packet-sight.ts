@@ -121,8 +121,9 @@ class Walk {
     this.#at = Math.min(this.#at + size, this.#end)
   }
 
+  /** A copy: the memory of packets is used again. */
   rest(sizeMax: number): Buffer {
-    return this.#bytes.subarray(this.#at, Math.min(this.#at + sizeMax, this.#end))
+    return Buffer.from(this.#bytes.subarray(this.#at, Math.min(this.#at + sizeMax, this.#end)))
   }
 
   uint8(): number {

@@ -5,6 +5,7 @@
 import { ByteCopier, copyBytes } from '#base/byte-copier'
 import { type AckType, PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
+import type { SpareBuffers } from './spare-buffers.ts'
 import { VARIABLE_INTEGER_MAX, variableIntegerSize, writeVariableInteger } from './variable-integer.ts'
 
 const EMPTY = Buffer.alloc(0)
@@ -61,6 +62,16 @@ export class PacketWriter {
   #expected = TURN_SIZE_MIN
   /** Of payloads, in a turn that has many. */
   #copier: ByteCopier | undefined
+  readonly #spares: SpareBuffers | undefined
+
+  constructor(spares?: SpareBuffers) {
+    this.#spares = spares
+  }
+
+  /** The memory of what `take` returns next: it goes back to the spare buffers when that has been sent. */
+  get memory(): Buffer {
+    return this.#bytes
+  }
 
   /** Bytes written since the last `take`. */
   get size(): number {
@@ -130,8 +141,10 @@ export class PacketWriter {
   #room(size: number): Buffer {
     const needed = this.#at + size
     if (needed > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(this.#expected, 2 * this.#at, needed))
-      this.#bytes.copy(larger, 0, 0, this.#at)
+      const room = Math.max(this.#expected, 2 * this.#at, needed)
+      const larger = this.#spares?.take(room) ?? Buffer.allocUnsafe(room)
+      if (this.#at > 0) this.#bytes.copy(larger, 0, 0, this.#at)
+      this.#spares?.give(this.#bytes)
       this.#bytes = larger
     }
     return this.#bytes

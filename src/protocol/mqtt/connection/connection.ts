@@ -101,6 +101,10 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   // ---- the channel
 
+  get borrowsChunks(): boolean {
+    return true
+  }
+
   onData(chunk: Buffer): void {
     if (this.#ended) return
     this.#context.metrics.bytesReceived.add(chunk.length)

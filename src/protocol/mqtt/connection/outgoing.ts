@@ -60,7 +60,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   readonly #channel: Channel
   readonly #traffic: Pick<ListenerTraffic, 'sent'>
   readonly #ending: Ending
-  readonly #writer = new PacketWriter()
+  readonly #writer: PacketWriter
   #version: ProtocolVersion = 4
   #sizeMax = PACKET_SIZE_UNLIMITED
   /** The client takes reason strings [MQTT-3.1.2-29]. */
@@ -84,6 +84,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#channel = channel
     this.#traffic = traffic
     this.#ending = ending
+    this.#writer = new PacketWriter(context.spareBuffers)
   }
 
   /** Known from CONNECT. `sizeMax`: largest packet that the client accepts. */
@@ -322,12 +323,14 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
 
   #hand(): void {
     if (this.#writer.size === 0 || this.#finished) return
+    const { memory } = this.#writer
     const bytes = this.#writer.take()
     if (this.tap !== undefined) this.tap(bytes)
     this.#context.metrics.bytesSent.add(bytes.length)
     this.#traffic.sent(bytes.length)
     this.#handedBytes += bytes.length
-    this.#channel.write(bytes)
+    if (this.#channel.lend === undefined) this.#channel.write(bytes)
+    else if (this.#channel.lend(bytes)) this.#context.spareBuffers.give(memory)
     this.#setQueued(this.#channel.queuedBytes())
     if (this.#queuedBytes > ROOMY_BYTES_MAX) this.#context.stalls.watch(this)
   }

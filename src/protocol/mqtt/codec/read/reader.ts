@@ -105,12 +105,13 @@ export class PacketReader {
     return this.#carry.length
   }
 
-  /** Reads a chunk, which belongs to the reader from now on. */
+  /** Reads a chunk. What is needed of it later is copied. */
   push(chunk: Buffer): void {
     if (this.#state === DEAD) return
     if (this.#state === PAUSED) this.#keep(chunk)
     else if (this.#carryEnd === 0) this.#run(chunk, 0, chunk.length)
     else this.#completeCarried(chunk)
+    if (this.#carry === chunk) this.#copyCarry()
   }
 
   /** Stops between two packets, also in the middle of a chunk. What comes is kept; more than `keptSizeMax` of it ends the connection, so stop the channel too. */
@@ -150,7 +151,7 @@ export class PacketReader {
     this.#isBusy = false
     if (at === end || this.#state === DEAD) return
     if (this.#state === PAUSED) {
-      // May be long and is read soon: held, not copied.
+      // What was kept during a pause may meet one pause after the other: it is not copied for each.
       this.#carry = bytes
       this.#carryStart = at
       this.#carryEnd = end
@@ -337,6 +338,14 @@ export class PacketReader {
     }
     bytes.copy(this.#carry, this.#carryEnd, start, end)
     this.#carryEnd = needed
+  }
+
+  #copyCarry(): void {
+    const bytes = this.#carry
+    const start = this.#carryStart
+    const end = this.#carryEnd
+    this.#dropCarry()
+    this.#append(bytes, start, end)
   }
 
   #trimCarry(): void {

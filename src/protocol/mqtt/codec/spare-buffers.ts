@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// Output buffers that the system has taken, for the next connection that has much to send. A new buffer for each write is garbage a moment later, and V8
+// collects the whole heap for every few megabytes of such garbage.
+
+/** Node cuts smaller buffers from a slab of its own, which is cheap. */
+const SPARE_SIZE_MIN = 4096
+const SPARE_SIZE_MAX = 128 * 1024
+/** Of all buffers that wait to be used again. */
+const KEPT_BYTES_MAX = 4 * 1024 * 1024
+
+export class SpareBuffers {
+  /** By the power of two that is their size. */
+  readonly #kept: Buffer[][] = Array.from({ length: powerFor(SPARE_SIZE_MAX) + 1 }, () => [])
+  #keptBytes = 0
+
+  /** At least `size` bytes and less than twice as many, with any content. */
+  take(size: number): Buffer {
+    if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX) return Buffer.allocUnsafe(size)
+    const power = powerFor(size)
+    const spare = this.#kept[power]?.pop()
+    if (spare === undefined) return Buffer.allocUnsafeSlow(1 << power)
+    this.#keptBytes -= spare.length
+    return spare
+  }
+
+  /** A buffer that `take` has returned, and that nobody reads any more. */
+  give(buffer: Buffer): void {
+    const size = buffer.length
+    if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX || this.#keptBytes + size > KEPT_BYTES_MAX) return
+    this.#kept[powerFor(size)]?.push(buffer)
+    this.#keptBytes += size
+  }
+}
+
+function powerFor(size: number): number {
+  return 32 - Math.clz32(size - 1)
+}
