@@ -62,7 +62,10 @@ test('A stream means the same when the reader pauses after every packet, at ever
       waiting = true
     }
     for (let at = 0; at < stream.length; at += size) {
-      paused.reader.push(Buffer.from(stream.subarray(at, at + size)))
+      const chunk = Buffer.from(stream.subarray(at, at + size))
+      paused.reader.push(chunk)
+      // The next read of any socket goes into the same memory.
+      chunk.fill(0xee)
       // Every second chunk comes while the reader is still paused.
       if (at % (2 * size) === 0) continue
       while (waiting) {
