@@ -162,15 +162,16 @@ export class SimDisk implements Disk {
   }
 
   /** Ends the process: its calls never settle. What it wrote is in the page cache of the disk that is returned. */
-  kill(options: SimDiskOptions = this.#options): SimDisk {
+  kill(options?: SimDiskOptions): SimDisk {
     this.#dead = true
-    const next = new SimDisk({ ...options, capacityBytes: options.capacityBytes ?? this.#capacityBytes })
+    const next = new SimDisk(options ?? this.#options)
+    if (options?.capacityBytes === undefined) next.setCapacity(this.#capacityBytes, this.#takenBytes)
     next.#media = this.#media
     return next
   }
 
   /** Ends the process and the power; returns the disk as the next start finds it. */
-  crash(random: Random, unsynced: Unsynced = 'some', options: SimDiskOptions = this.#options): SimDisk {
+  crash(random: Random, unsynced: Unsynced = 'some', options?: SimDiskOptions): SimDisk {
     const next = this.kill(options)
     const keep = (): boolean => unsynced === 'all' || (unsynced === 'some' && random.chance(0.5))
     const names = new Map(this.#media.durable)
@@ -189,7 +190,7 @@ export class SimDisk implements Disk {
   }
 
   /** Ends the process and the power. Of what was not synced exactly the changes that survive are there, each of them whole. */
-  crashKeeping(survives: Survival, options: SimDiskOptions = this.#options): SimDisk {
+  crashKeeping(survives: Survival, options?: SimDiskOptions): SimDisk {
     const next = this.kill(options)
     const names = new Map(this.#media.durable)
     const { pending } = this.#media
