@@ -21,7 +21,7 @@ export interface TopicArchiving {
 }
 
 export class ArchivePlan {
-  /** The ages at which local copies of archived topics go, each once. */
+  /** The ages at which local copies of archived topics go, each once: when an archive has them, and when they have expired. */
   readonly localAgesMs: readonly number[]
   /** No archived record expires before this age. */
   readonly shortestAgeMs: number
@@ -41,7 +41,7 @@ export class ArchivePlan {
       shortestAgeMs = Math.min(shortestAgeMs, this.#maxAgeOf(table))
       if (table.archive === undefined) continue
       const ageMs = this.#localAgeOf(table)
-      if (ageMs < NEVER) agesMs.add(ageMs)
+      for (const goesAtMs of [ageMs, this.#maxAgeOf(table)]) if (goesAtMs < NEVER) agesMs.add(goesAtMs)
       this.#shortestLocalAgesMs.set(table.archive, Math.min(ageMs, this.shortestLocalAgeMs(table.archive)))
     }
     this.localAgesMs = [...agesMs]
@@ -61,9 +61,12 @@ export class ArchivePlan {
     return archive === undefined ? NO_SELECTIONS : new Map([[archive, new Selection([{ filter: topic, isTaken: true }])]])
   }
 
-  localAgeMs(topic: string): number {
+  /** Which local records of a topic go at one of `localAgesMs`. */
+  goneAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
     const table = this.#tables.first(topic)
-    return table?.archive === undefined ? NEVER : this.#localAgeOf(table)
+    if (table?.archive === undefined) return 'none'
+    if (this.#maxAgeOf(table) === ageMs) return 'all'
+    return this.#localAgeOf(table) === ageMs ? 'archived' : 'none'
   }
 
   shortestLocalAgeMs(archive: string): number {

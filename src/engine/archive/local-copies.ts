@@ -81,12 +81,15 @@ export class LocalCopies {
     const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < nowMs - ageMs && end <= bound)
     const last = old.at(-1)
     if (last === undefined || machine.isPartial) return false
-    const isDue = new Map<number, boolean>()
+    const gone = new Map<number, ReturnType<ArchivePlan['goneAt']>>()
     const beginnings = await beginningsIn(machine, old)
     const goes = (chunk: Chunk, id: number): boolean => {
       const name = dictionary.byId(id)?.name
-      if (name !== undefined && !isDue.has(id)) isDue.set(id, plan.localAgeMs(name) === ageMs)
-      return name !== undefined && isDue.get(id) === true && archive.has(name, beginnings.get(chunk)?.get(name) ?? chunk.base, chunk.end)
+      if (name === undefined) return false
+      if (!gone.has(id)) gone.set(id, plan.goneAt(name, ageMs))
+      // A series is forgotten when its last pack has expired, and a replica that was late may still have copies of it.
+      if (gone.get(id) !== 'archived') return gone.get(id) === 'all'
+      return archive.has(name, beginnings.get(chunk)?.get(name) ?? chunk.base, chunk.end)
     }
     if ((await removal.removeCopies(old, goes)) > 0) this.#context.probe.reached('engine.archive.thinned')
     doneTo.set(ageMs, last.end)

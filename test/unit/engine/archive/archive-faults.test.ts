@@ -2,11 +2,13 @@
 // Archives that fail, lose answers or objects, and a disk that runs short meanwhile.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { must } from '#base/assert'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation } from '#base/port/kv'
 import { formatPackName } from '../../../../src/engine/archive/pack-name.ts'
 import { ArchiveTable } from '../../../../src/engine/log/archived/archive-table.ts'
 import type { ArchiveChange } from '../../../../src/engine/log/archived/series.ts'
+import type { StripeMachine } from '../../../../src/engine/log/stripe-machine.ts'
 import { ArchivingNode, OWNER, PLANT, SECOND } from './archiving-node.ts'
 
 const SEGMENT = 2
@@ -68,6 +70,27 @@ test('local copies stay while this node does not find their pack', async () => {
   for (const call of elsewhere) await put(...call)
   await one.pass(10 * SECOND)
   assert.deepEqual([one.localBytes(SEGMENT), one.engine.warnings()], [0, []])
+})
+
+test('local copies go when they have expired, also after their series is forgotten', async () => {
+  const brief = { ...PLANT, keepLocal: SECOND, maxAge: 20 * SECOND }
+  const one = await ArchivingNode.start([brief])
+  // No pack is found here, so no copy goes while its series is there.
+  one.cold.put = async () => {}
+  await one.write(SEGMENT, TOPICS, 30)
+  await one.pass(10 * SECOND)
+  const { machine } = must(
+    one.engine.machines().find(({ id }) => id === SEGMENT),
+    'the log is there',
+  )
+  const { archive, end } = machine as StripeMachine
+  // A leader that has let go of its own copies begins the next series behind them.
+  const definition = { archive: 'cold', rules: must(archive.get(0), 'a series is open').selection.rules, from: end }
+  archive.apply(archive.index + 1, { kind: 'open', series: 1, definition }, [])
+  await one.pass(SECOND)
+  assert.ok(one.localBytes(SEGMENT) > 0)
+  await one.pass(30 * SECOND)
+  assert.deepEqual([archive.get(0), one.localBytes(SEGMENT)], [undefined, 0])
 })
 
 test('a pack that is lost is named to its reader, until it is given up', async () => {
