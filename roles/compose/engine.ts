@@ -11,7 +11,7 @@ import {
   STRIPE_REPLICAS,
   topicLimits,
 } from '#engine'
-import type { EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
+import type { DiskReserve, EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../group-ids.ts'
 import { IndependentGroups, segmentPressure, storeOf } from '../independent-groups.ts'
 import { scrubbedPlaces } from '../scrubbed-places.ts'
@@ -37,6 +37,7 @@ export interface SharedLogs {
   readonly groups: RaftGroup[]
   /** What other nodes have of damaged entries. */
   readonly copies?: EntryCopies | undefined
+  readonly reserve?: DiskReserve | undefined
 }
 
 /** The first of the nodes vote in a stripe, and each stripe counts from another one. */
@@ -76,6 +77,7 @@ export function composeEngine(
     ...room,
     ...(keepsRecords && archives && { archives }),
     node: config.nodeId,
+    reserve: shared?.reserve,
     keepsRecords,
     placeLog,
     stripes,

@@ -25,7 +25,7 @@ import {
   UsedTokens,
 } from '#meta'
 import type { ClusterSide } from '#protocol'
-import type { EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaHoldings } from '#raft'
+import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaHoldings } from '#raft'
 import { AllNodes, type JoinOffice } from '#server'
 import { composeAdmin, type NodeView } from '../admin.ts'
 import { GROUP } from '../group-ids.ts'
@@ -70,6 +70,8 @@ export interface ClusterParts {
 interface MemberStores extends ArchiveParts {
   readonly segments: LogStore
   readonly copies: EntryCopies | undefined
+  /** Undefined on a node that keeps no records. */
+  readonly reserve: DiskReserve | undefined
 }
 
 /** A node that shares its groups with others. Without the roles of engine and broker it has the metadata alone; without that of an engine it keeps no records. */
@@ -111,11 +113,10 @@ export function composeMember(
     ...catalogue,
   }
   const stripes: RaftGroup[] = []
-  const shared = { founders, groups: stripes, options, copies: stores.copies }
+  const shared = { founders, groups: stripes, options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
-  const engine = hasLogs(roles)
-    ? composeEngine(ports, config, host, service, stores.segments, shared, archiveOptions(stores, config, service))
-    : undefined
+  const archiving = { ...archiveOptions(stores, config, service), fullNodes: (): readonly number[] => placement.fullNodes() }
+  const engine = hasLogs(roles) ? composeEngine(ports, config, host, service, stores.segments, shared, archiving) : undefined
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
@@ -123,7 +124,7 @@ export function composeMember(
   const logs = (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()]
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const placed = { meta: groups, logs, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
-  const placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
+  const placement: Placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
   serveMembership(server, config, service, placed, placement)
   // It goes on while the host waits for others.
   const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, standing })

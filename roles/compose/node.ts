@@ -5,7 +5,8 @@ import { hasLogs } from '#base/broker-node'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import { FileLogStore, MemoryLogStore, PatientDisk, PatientKv, PeerCopies, RaftHost, SpareFile } from '#raft'
+import { isBatch } from '#engine'
+import { DiskReserve, FileLogStore, MemoryLogStore, PatientDisk, PatientKv, PeerCopies, RaftHost, SpareFile } from '#raft'
 import { AllNodes } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../admin.ts'
@@ -49,6 +50,7 @@ export function composeNode(
   const { segmentBytes } = config.engine
   const segments = new FileLogStore(ports.disk, ports.clock, { directory: SEGMENT_DIRECTORY, segmentBytes, ...shared })
   const keepsRecords = config.roles.includes('engine')
+  const reserve = cluster !== undefined && keepsRecords ? new DiskReserve(given.disk, given.clock, config.limits.diskFreeMin) : undefined
   const host = new RaftHost(
     ports,
     { durable: wal, ephemeral: new MemoryLogStore(), ...(keepsRecords && { retained: segments }) },
@@ -56,6 +58,7 @@ export function composeNode(
       nodeId: config.nodeId,
       walBytesMax: config.engine.walBytes,
       ...(hasLogs(config.roles) && { lateGroupsFrom: GROUP.log }),
+      ...(reserve && { room: { firstGroup: GROUP.log, isBulk: isBatch, takes: (bytes) => reserve.takesCopies(bytes) } }),
       tickMs: heartbeatInterval,
       timing: { heartbeatTicks: 1, electionTicks: Math.ceil(electionTimeout / heartbeatInterval) },
       ...cluster?.bounds?.host,
@@ -64,8 +67,9 @@ export function composeNode(
   )
   copies?.serve(host)
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
-  const stores = { segments, copies, archives, cacheDisk: given.disk, random: given.random }
-  if (cluster !== undefined) return [spare, archives, ...composeMember(ports, config, view, host, stores, alarms, cluster)]
+  const stores = { segments, copies, reserve, archives, cacheDisk: given.disk, random: given.random }
+  if (cluster !== undefined)
+    return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, cluster)]
   const meta = composeMeta(ports, config, host).service
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)

@@ -27,6 +27,8 @@ export interface Placement {
   /** They need the metadata. */
   readonly late: readonly Component[]
   readonly nodes: Pick<MetaAdminClient, 'admitBroker' | 'drain'>
+  /** Engines whose disks are nearly full. */
+  readonly fullNodes: () => readonly number[]
   /** Lets go of a node without data that has ended. */
   readonly dismiss: (node: number) => Promise<void>
   /** This node, which has no data, has taken leave of the others. */
@@ -64,6 +66,7 @@ export function composePlacement(
       admitBroker: (address) => brokers.admit(address),
       drain: (node, isDrained) => (isDrained ? duties.drain(node) : duties.undrain(node)),
     },
+    fullNodes: () => duties.fullEngines(),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,
   }

@@ -2,7 +2,7 @@
 // Sizes that depend on each other and on the disk: below how much free space the node makes room, holds publishers up, and stores nothing more, and how large its files are. All follow from the size of
 // the disk where the configuration says "auto", so that they fit on one of 500 MB as on one of 10 TB.
 //
-//   full <- spare -> appends wait <- publishers wait <- room is made <- nothing happens
+//   full <- spare -> copies wait <- appends wait <- publishers wait <- room is made <- nothing happens
 //
 // Room is made long before anyone waits for it, and what is left when appends wait is for metadata, indexes and the removal itself.
 import type { Config } from './config/schema.ts'
@@ -26,6 +26,9 @@ const SPARE_PER_STORE_BUFFER = 4
 const STORE_BUFFER_MIN = MIB
 const STORE_BUFFER_MAX = 8 * MIB
 
+/** What an appended byte may take on the disk: of type rocksdb the write-ahead log, that of the store, and a table. */
+export const STORED_GROWTH = 3
+
 export interface DiskLimits {
   /** With less free than this, stored messages are removed to make room. */
   readonly roomIsMadeBelow: number
@@ -33,11 +36,19 @@ export interface DiskLimits {
   readonly publishersWaitBelow: number
   /** With less than this, nothing is appended. */
   readonly appendsWaitBelow: number
+  /** With less than this, a follower stores no messages that its leader sends. What the spare file gives back is not for them. */
+  readonly copiesWaitBelow: number
   /** Kept in a file that is removed when somebody else has filled the disk. */
   readonly spareBytes: number
 }
 
-const NONE: DiskLimits = Object.freeze({ roomIsMadeBelow: 0, publishersWaitBelow: 0, appendsWaitBelow: 0, spareBytes: 0 })
+const NONE: DiskLimits = Object.freeze({
+  roomIsMadeBelow: 0,
+  publishersWaitBelow: 0,
+  appendsWaitBelow: 0,
+  copiesWaitBelow: 0,
+  spareBytes: 0,
+})
 
 /** `freeMinBytes`: limits.disk_free_min; Infinity for "auto", 0 to turn all of it off but the spare. */
 export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits {
@@ -50,6 +61,7 @@ export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits 
     roomIsMadeBelow: Math.min(publishersWaitBelow + usual, Math.floor(sizeBytes / 2)),
     publishersWaitBelow,
     appendsWaitBelow: Math.floor(Math.min(publishersWaitBelow, usual) / 2),
+    copiesWaitBelow: Math.floor((Math.min(publishersWaitBelow, usual) * 3) / 8),
     spareBytes,
   }
 }

@@ -23,6 +23,7 @@ import { Lane } from './lane.ts'
 import { type AddedGroup, type AddGroupOptions, type GroupMembers, LateGroups } from './late-groups.ts'
 import { registerLogGauges } from './log-gauges.ts'
 import type { GroupWrite, LogDamage, LogScrub, LogStore, Pace, RecoveredGroup } from './log-store.ts'
+import type { FollowerRoom } from './peer/intake.ts'
 import { PeerHub } from './peer/peer-hub.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { beginLogAt, bootstrapWrite, checkFits, newGroup, newReplicatedGroup } from './restore.ts'
@@ -60,6 +61,8 @@ export interface RaftHostOptions extends Partial<RaftHostLimits> {
   readonly timing?: RaftTiming
   /** Groups from this one on may be taken up by `addGroup`: that nobody has created them before the start means nothing. */
   readonly lateGroupsFrom?: GroupId
+  /** Bounds what leaders on other nodes may put on the disk. */
+  readonly room?: FollowerRoom
 }
 
 export interface CreateGroupOptions {
@@ -128,7 +131,7 @@ export class RaftHost implements Component {
     this.#nodeId = options.nodeId
     this.#tickMs = options.tickMs ?? TICK_MS
     this.#timing = options.timing ?? TIMING
-    this.#hub = transport === undefined ? undefined : new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport })
+    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, room: options.room })
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
     this.#lateGroupsFrom = options.lateGroupsFrom ?? Number.POSITIVE_INFINITY

@@ -18,6 +18,7 @@ export {
 export type { AddedGroup, AddGroupOptions, GroupMembers } from './late-groups.ts'
 export { inTurn, type LeaderPlaces, LeaderSpread } from './leader-spread.ts'
 export { BoundedDisk } from './log/bounded-disk.ts'
+export { DiskReserve } from './log/disk-reserve.ts'
 export { type FileLogOptions, FileLogStore } from './log/file/file-log-store.ts'
 export { MemoryLogStore } from './log/memory/memory-log-store.ts'
 export { PatientDisk } from './log/patient-disk.ts'

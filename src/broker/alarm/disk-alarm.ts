@@ -24,14 +24,23 @@ export class DiskAlarm {
   readonly #logger: Logger
   readonly #alarms: Pick<Alarms, 'tell'>
   readonly #hold = new PublisherHold()
+  readonly #hasCopies: boolean
   #freeMinBytes: number
   /** As of the last look, while it is raised. */
   #freeBytes = 0
   #timer: Timer | undefined
   #isRunning = false
 
-  /** `freeMinBytes`: 0 turns it off, Infinity stands for what suits the disk. */
-  constructor(clock: Clock, disk: Pick<Disk, 'space'>, logger: Logger, alarms: Pick<Alarms, 'tell'>, freeMinBytes: number) {
+  /** `freeMinBytes`: 0 turns it off, Infinity stands for what suits the disk. `hasCopies`: subscribers are fed by replicas that this node stores. */
+  constructor(
+    clock: Clock,
+    disk: Pick<Disk, 'space'>,
+    logger: Logger,
+    alarms: Pick<Alarms, 'tell'>,
+    freeMinBytes: number,
+    hasCopies = false,
+  ) {
+    this.#hasCopies = hasCopies
     this.full = new FullDisk(clock, logger)
     this.#clock = clock
     this.#disk = disk
@@ -91,9 +100,9 @@ export class DiskAlarm {
   }
 
   #judge({ freeBytes, sizeBytes }: DiskSpace): void {
-    const minimum = diskLimits(sizeBytes, this.#freeMinBytes).publishersWaitBelow
+    const { publishersWaitBelow: minimum, copiesWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
     this.#freeBytes = freeBytes
-    this.full.judge(freeBytes >= metadataWaitsBelow(sizeBytes))
+    this.full.judge(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasCopies ? copiesWaitBelow : 0))
     if (!this.raised && freeBytes < minimum) {
       this.#hold.raise()
       this.#logger.log('error', 'the disk is nearly full: publishers are not read until there is room', {

@@ -4,6 +4,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
+import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -32,6 +33,7 @@ const ROUND_MS = 500
 /** Work that has failed rests for so long. */
 const REST_MS = 3_000
 const PACKED_POLL_MS = 100
+const HOLDING = 'the disk of a node is nearly full, and an archive is behind: publishers wait until it has caught up'
 
 /** What an engine is given so that it can use archives. */
 export interface ArchiveOptions {
@@ -47,6 +49,8 @@ export interface ArchiveOptions {
   /** One that refuses when it is full, and does not wait. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
+  /** Nodes of the cluster whose disks are nearly full; absent for a node without others. */
+  readonly fullNodes?: () => readonly NodeId[]
 }
 
 /** What the engine lends it. */
@@ -173,6 +177,7 @@ export class Archiving {
         (name) => `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk`,
       ),
       ...(this.#options.areKnown() ? [] : ['nothing is archived before all members of the cluster run a version that knows archives']),
+      ...(logs.all.some(({ leading, machine }) => leading && machine.archive.holdsAppends) ? [HOLDING] : []),
       ...access.warnings(),
     ]
   }
@@ -259,7 +264,7 @@ export class Archiving {
     const concerned = logs.all.filter(({ machine }) => this.concerns(machine))
     if (this.#options.areKnown())
       for (const stripe of concerned) if (stripe.leading) this.#begin(`log ${stripe.machine.log}`, () => this.#keeper.follow(stripe))
-    this.#packing.look()
+    this.#packing.look(this.#options.fullNodes?.() ?? [])
     for (const archive of archives.all()) {
       this.#begin(`confirm ${archive.name}`, () => this.#confirm(archive.name, concerned))
       this.#begin(`sweep ${archive.name}`, () => this.#sweeper.run(archive))

@@ -24,6 +24,11 @@ export interface Proposer {
 
 export type AppendDone = (outcome: AppendOutcome) => void
 
+export interface AppendReserve {
+  /** Whether the disk has room for a batch of so many bytes, which is stored then. */
+  takesNew(bytes: number): boolean
+}
+
 /** The log that proposed it. */
 export interface AppendOwner {
   /** `reply` is that of the state machine. */

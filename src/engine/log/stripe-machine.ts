@@ -13,6 +13,7 @@ import type { LogId, Position, StorageType } from '#contract/client/engine-clien
 import type { MetaClient } from '#contract/client/meta-client'
 import { BATCH_HEADER_BYTES, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Entry, InstalledSnapshot, StateMachine, StateSnapshot } from '#raft'
+import type { AppendReserve } from './append.ts'
 import { batchBytesOf, entryNumberOf } from './append-number.ts'
 import { ArchiveTable } from './archived/archive-table.ts'
 import { CatchUp, type ReadableLog } from './catch-up.ts'
@@ -82,6 +83,7 @@ export interface StripeShare {
   readonly keepsRecords: boolean
   /** Undefined on a node without others. */
   readonly node?: NodeId | undefined
+  readonly reserve?: AppendReserve | undefined
 }
 
 /** The store of a log that is not only in memory. */

@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId, Position, StorageType } from '#contract/client/engine-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { Append, type AppendDone, type AppendOwner, later, type ProposalWaiter, type Proposer } from './append.ts'
+import { Append, type AppendDone, type AppendOwner, type AppendReserve, later, type ProposalWaiter, type Proposer } from './append.ts'
 import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append-number.ts'
 import type { ArchiveChange } from './archived/series.ts'
 import { ControlProposals } from './control-proposals.ts'
@@ -21,6 +21,9 @@ import type { StripeMetrics } from './stripe-metrics.ts'
 import { WaitingAppends } from './waiting-appends.ts'
 import { outcomeAt, type Place } from './writer-table.ts'
 
+/** A batch that is refused for want of room comes again at once, so the refusal waits. */
+const NO_ROOM_MS = 250
+
 /** Why a log takes nothing: for good, or in the case of 'busy', for a while. */
 type Closed = 'busy' | 'stopping' | 'removed'
 
@@ -28,6 +31,7 @@ export class Stripe implements Proposals, AppendOwner {
   readonly machine: StripeMachine
   readonly #ports: StripePorts
   readonly #metrics: StripeMetrics
+  readonly #reserve: AppendReserve | undefined
   /** Seldom used, and there may be thousands of logs. */
   readonly #builder = new RecordBatchBuilder(256)
   readonly #cursor = new RecordCursor()
@@ -61,6 +65,7 @@ export class Stripe implements Proposals, AppendOwner {
   constructor(log: LogId, storage: StorageType, share: StripeShare) {
     this.#ports = share.ports
     this.#metrics = share.metrics
+    this.#reserve = share.reserve
     const submit = (data: Buffer, waiter: ProposalWaiter): void => this.#submit(data, waiter)
     this.#control = new ControlProposals(share.ports.clock, submit, () => this.#isShared)
     this.machine = new StripeMachine(log, storage, share, this)
@@ -173,12 +178,18 @@ export class Stripe implements Proposals, AppendOwner {
     else if (this.#refusal() !== undefined || this.isHeld) later(done, NOT_LEADER)
     else {
       const verdict = this.#numbered.judge(number)
-      if (verdict === 'next' && this.#mayBeReleased(number, batch)) later(done, NOT_LEADER)
+      if ((verdict === 'next' || verdict === 'outOfOrder') && !this.#hasRoom(batch))
+        this.#ports.clock.after(NO_ROOM_MS, () => done(NOT_LEADER))
+      else if (verdict === 'next' && this.#mayBeReleased(number, batch)) later(done, NOT_LEADER)
       else if (verdict === 'next') this.#appendNew(batch, this.#numbered.begin(number, done).settle, number)
       else if (typeof verdict === 'string') later(done, { kind: 'refused', reason: verdict })
       else if (verdict.kind === 'underWay') verdict.append.follow(done)
       else this.#answerStored(verdict.place, done)
     }
+  }
+
+  #hasRoom({ bytes }: RecordBatch): boolean {
+    return !this.machine.archive.holdsAppends && this.#reserve?.takesNew(bytes.length) !== false
   }
 
   /**

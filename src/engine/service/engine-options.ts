@@ -6,6 +6,7 @@ import type { LogDescription } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { StateMachine } from '#raft'
 import type { ArchiveOptions } from '../archive/archiving.ts'
+import type { AppendReserve } from '../log/append.ts'
 import type { ScrubbedPlaces } from '../log/scrubber.ts'
 import type { TopicLimits } from '../log/topic-retention.ts'
 import type { PlaceLog } from './replica-care.ts'
@@ -28,6 +29,8 @@ export interface EngineOptions {
   readonly independentLogsMax: number
   /** The disk that may run short of room; without it nobody looks. */
   readonly room?: RoomOptions
+  /** Of an engine that keeps records and takes batches from other nodes. */
+  readonly reserve?: AppendReserve | undefined
   /** Absent on a node without data. */
   readonly archives?: ArchiveOptions
   /** Absent for an engine on its own. */

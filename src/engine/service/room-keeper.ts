@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps room on the disk. When it runs short, messages go: first those that every session, group and reader has read, then the oldest. Appends wait only when that does not help in time.
-import { diskLimits } from '#base/disk-limits'
+import { diskLimits, STORED_GROWTH } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
@@ -18,8 +18,6 @@ const SHUT_CHECK_MS = 50
 const MIB = 1024 * 1024
 /** Bytes that may be appended between two looks at the disk, at least. */
 const UNSEEN_BYTES_MIN = 4 * MIB
-/** What an appended byte may take on the disk: of type rocksdb the write-ahead log, that of the store, and a table. */
-const GROWTH = 3
 /** A compaction writes again what it compacts, up to this, before it gives anything back. */
 const COMPACTION_BYTES_MAX = 1024 * MIB
 /** Tables are compacted for a part of them at least. */
@@ -178,7 +176,7 @@ export class RoomKeeper {
     const reserve = Math.min(this.#services.tableBytes(), COMPACTION_BYTES_MAX, sizeBytes / 4)
     const missing = roomIsMadeBelow + reserve - freeBytes
     const distance = missing > 0 ? freeBytes - appendsWaitBelow : -missing
-    this.#unseenBytes = Math.max(UNSEEN_BYTES_MIN, distance / 2 / GROWTH)
+    this.#unseenBytes = Math.max(UNSEEN_BYTES_MIN, distance / 2 / STORED_GROWTH)
     return missing
   }
 

@@ -21,7 +21,7 @@ export type StripeShares = Readonly<Record<StorageType, StripeShare>>
 /** `listenerOf`: who is told of the batches of a storage type. `node`: undefined for one without others. */
 export function createStripeShares(
   ports: EnginePorts,
-  { tailBytes, memoryBytes, keepsRecords = true }: Pick<EngineOptions, 'tailBytes' | 'memoryBytes' | 'keepsRecords'>,
+  { tailBytes, memoryBytes, keepsRecords = true, reserve }: Pick<EngineOptions, 'tailBytes' | 'memoryBytes' | 'keepsRecords' | 'reserve'>,
   meta: EngineMeta,
   listenerOf: (storage: StorageType) => CommitListener,
   unpacker: Unpacker,
@@ -40,6 +40,7 @@ export function createStripeShares(
     backlogBytesMax: BACKLOG_BYTES_MAX,
     keepsRecords,
     node,
+    reserve,
   })
   return {
     rocksdb: share('rocksdb', tailBytes, new ChunkBuilder()),

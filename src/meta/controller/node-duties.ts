@@ -90,6 +90,14 @@ export class NodeDuties implements Component, LeaderPlaces {
     return !this.#isDrained(node) && this.#duties.entries.get(String(node))?.isFull !== true
   }
 
+  /** Members that keep messages and have said that their disk is nearly full, but for those that are away for long. */
+  fullEngines(): readonly NodeId[] {
+    const { voters, learners } = this.#view.conf()
+    const isFull = (name: string): boolean =>
+      this.#duties.entries.get(name)?.isFull === true && this.#drained.entries.get(name)?.by !== 'away'
+    return [...voters, ...learners].filter((node) => isFull(String(node)) && this.#has(node, 'engine'))
+  }
+
   orderOf({ id, conf }: { readonly id: number; readonly conf: ConfState }): readonly NodeId[] {
     return [...(this.#places(id)?.candidates ?? []), ...inTurn(conf.voters, id)]
   }

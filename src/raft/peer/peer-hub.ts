@@ -13,6 +13,7 @@ import { decodeFrame } from '../wire/message-codec.ts'
 import type { PeerMessage } from '../wire/peer-message.ts'
 import { CatchUpPace } from './catch-up-pace.ts'
 import type { PeerLink } from './group-peers.ts'
+import { type FollowerRoom, Intake } from './intake.ts'
 import { Outbox } from './outbox.ts'
 import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 
@@ -32,6 +33,8 @@ export interface PeerHubPorts {
   readonly clock: Clock
   readonly disk: Disk
   readonly logger: Logger
+  /** Without it all that comes is stored. */
+  readonly room?: FollowerRoom | undefined
 }
 
 /** Groups of which early requests are kept. */
@@ -42,6 +45,7 @@ export class PeerHub implements TransportHandler {
   readonly #ports: PeerHubPorts
   readonly #outbox: Outbox
   readonly #snapshots: SnapshotExchange
+  readonly #intake: Intake | undefined
   readonly #groups = new Map<GroupId, PeerGroup>()
   /** Snapshots that a crash has kept from being installed, of groups that were not there when the node started. */
   readonly #unfinished = new Set<GroupId>()
@@ -55,7 +59,8 @@ export class PeerHub implements TransportHandler {
     this.#ports = ports
     this.#outbox = new Outbox(ports.transport, ports.clock)
     this.pace = new CatchUpPace(ports.clock)
-    this.#snapshots = new SnapshotExchange(ports, (id) => this.#groups.get(id))
+    this.#intake = ports.room && new Intake(ports.clock, ports.logger, ports.room)
+    this.#snapshots = new SnapshotExchange(ports, (id) => this.#groups.get(id), this.#intake)
   }
 
   /** A group that is added while others run must have been restored. */
@@ -68,6 +73,7 @@ export class PeerHub implements TransportHandler {
 
   remove(id: GroupId): void {
     this.#groups.delete(id)
+    this.#intake?.forget(id)
   }
 
   /** The way to the peers for a group that is added before it is used. */
@@ -142,8 +148,10 @@ export class PeerHub implements TransportHandler {
   onFrame(from: NodeId, frame: Buffer): void {
     for (const message of decodeFrame(frame, from, this.#ports.nodeId)) {
       const group = this.#groups.get(message.group)
-      if (group !== undefined) group.onMessage(from, message)
-      else if (message.kind === 'consensus' && message.message.kind === 'voteRequest') this.#keep(from, message)
+      const request = message.kind === 'consensus' ? message.message : undefined
+      if (group === undefined) {
+        if (request?.kind === 'voteRequest') this.#keep(from, message)
+      } else if (request?.kind !== 'appendRequest' || this.#intake?.admits(group.id, request) !== false) group.onMessage(from, message)
     }
   }
 

@@ -9,6 +9,7 @@ import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId, typ
 import type { StateMachine, StateSnapshot } from '../state-machine.ts'
 import { decodeSnapshotHeader, encodeSnapshotHeader } from '../wire/message-codec.ts'
 import type { SnapshotHeader } from '../wire/peer-message.ts'
+import type { Intake } from './intake.ts'
 import { readSnapshotFile, writeSnapshotFile } from './snapshot-file.ts'
 
 /** Below the data directory. */
@@ -43,11 +44,13 @@ export class SnapshotExchange {
   readonly #transport: PeerTransport
   readonly #logger: Logger
   readonly #group: (id: GroupId) => SnapshotGroup | undefined
+  readonly #intake: Intake | undefined
   readonly #waiting: { readonly group: SnapshotGroup; readonly to: NodeId }[] = []
   #sends = 0
   readonly #receiving = new Set<GroupId>()
 
-  constructor({ nodeId, disk, transport, logger }: SnapshotPorts, group: (id: GroupId) => SnapshotGroup | undefined) {
+  constructor({ nodeId, disk, transport, logger }: SnapshotPorts, group: (id: GroupId) => SnapshotGroup | undefined, intake?: Intake) {
+    this.#intake = intake
     this.#nodeId = nodeId
     this.#disk = disk
     this.#transport = transport
@@ -83,7 +86,7 @@ export class SnapshotExchange {
     this.#receiving.add(id)
     try {
       this.#logger.log('info', 'receiving a snapshot', { group: id, from, index: offer.start.index })
-      const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, chunks)
+      const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#intake?.whenRoom(id, chunks) ?? chunks)
       await group.offered(offer)
       // It is gone when it was installed.
       if (await this.#disk.exists(partName(id))) await this.#disk.remove(partName(id))

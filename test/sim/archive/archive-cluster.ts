@@ -113,7 +113,8 @@ export class ArchiveCluster {
     for (const node of this.nodes.nodes()) {
       const storeBytes = storeBytesOf(node)
       this.usedBytesMax = Math.max(this.usedBytesMax, storeBytes + node.usedBytes())
-      node.shareDisk(this.#diskBytes, storeBytes)
+      const ownBytes = node === this.nodes.nodes().at(-1) ? this.configuration.sizes.lastDiskBytes : undefined
+      node.shareDisk(ownBytes ?? this.#diskBytes, storeBytes)
     }
     this.world.schedule('check', undefined, MEASURE_MS, () => this.#limitDisks())
   }

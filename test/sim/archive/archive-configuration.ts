@@ -26,6 +26,8 @@ export interface NodeSizes {
   readonly retentionMs: number
   /** Files and key-value store together; undefined for more than any run fills. */
   readonly diskBytes: number | undefined
+  /** Of the last node, where that has a smaller disk than the others. */
+  readonly lastDiskBytes?: number
 }
 
 export interface ArchiveFaultRates {

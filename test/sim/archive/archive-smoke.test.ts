@@ -5,6 +5,7 @@ import { it } from 'node:test'
 import { addReached, type Reached } from '../reached.ts'
 import { ArchiveSimulation } from './archive-simulation.ts'
 import { LongHistory } from './long-history.ts'
+import { SmallFollower } from './small-follower.ts'
 
 const SEEDS = [
   // One node that dies at the steps of archiving; puts land late.
@@ -29,6 +30,19 @@ it('4082: a search by time that ends inside a chunk does not pass the rest of th
 
 it('2060: a late opening takes a session over while it owes a will, and the connection whose will is dropped by that is accepted', async () => {
   await new ArchiveSimulation({ seed: 2060 }).run()
+})
+
+it('a leader makes packs before they are due when a follower runs short of room', async () => {
+  await new SmallFollower(1, Number.POSITIVE_INFINITY).outgrowDisk()
+})
+
+it('a follower that an outage of the archive has filled starts again, and gets its room back', async () => {
+  // The small node leads the log at first, so the next leader must hold publishers from its first moment.
+  await new SmallFollower(8).restartInOutage()
+})
+
+it('a follower that lacks more than its disk has free starts, makes room and catches up', async () => {
+  await new SmallFollower(1).comeBackBehind()
 })
 
 it('a run with archives gives the same hash when it is run again', async () => {

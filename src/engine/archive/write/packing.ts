@@ -2,6 +2,7 @@
 // Decides when the logs that this node leads get their next pack. Each archive is written to on its own, so one that hangs holds up no other.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { Series } from '../../log/archived/series.ts'
@@ -13,8 +14,10 @@ import type { Packer } from './packer.ts'
 
 /** Packs that are made for one archive at a time. Each is in memory twice. */
 const PACKS_AT_ONCE = 2
-/** A short `keep_local` shortens the time that records wait for their pack, but not below this. */
+/** A short `keep_local`, or a replica that is short of room, shortens the time that records wait for their pack, but not below this. */
 const AGE_MS_MIN = 5_000
+/** While a replica is short of room, a log takes nothing new when records have waited so long for their pack. */
+const OVERDUE_MS = 2 * AGE_MS_MIN
 /** A series that takes nothing of what its log gets follows it in steps, since each is an entry. */
 const FOLLOW_MS = 10_000
 
@@ -31,6 +34,8 @@ interface Work {
   isBusy: boolean
   /** What is before it is packed without waiting for more. */
   urgentTo: Position
+  /** A node that keeps the records of the log is short of room. */
+  isPressed: boolean
 }
 
 export class Packing {
@@ -68,16 +73,20 @@ export class Packing {
     }
   }
 
-  /** Begins what is due, and does not wait for it. */
-  look(): void {
+  /** Begins what is due, and does not wait for it. `fullNodes`: their disks are nearly full. */
+  look(fullNodes: readonly NodeId[]): void {
     const current = new Set<Series>()
     for (const stripe of this.#context.logs.all) {
+      const { archive, holdings, tail } = stripe.machine
+      const isPressed = fullNodes.some((node) => holdings.get(node)?.holding !== 'newest')
+      archive.holdsAppends = isPressed && archive.series.some((series) => this.#isOverdue(stripe, series))
       if (!stripe.leading) continue
-      for (const series of stripe.machine.archive.series) {
+      for (const series of archive.series) {
         if (!series.progress.isOpen) continue
         current.add(series)
         const work = this.#workOf(stripe, series)
-        if (!work.isBusy && series.progress.end < stripe.machine.tail.storedEnd) this.#begin(work)
+        work.isPressed = isPressed
+        if (!work.isBusy && series.progress.end < tail.storedEnd) this.#begin(work)
       }
     }
     for (const [series, { isBusy }] of this.#works) if (!isBusy && !current.has(series)) this.#works.delete(series)
@@ -86,6 +95,16 @@ export class Packing {
   /** For a node that stops. */
   async ended(): Promise<void> {
     await Promise.all(this.#underWay)
+  }
+
+  /** A follower does not know how old the records are that wait, and takes them to be overdue: so it lets nothing through in the moment in which it begins to lead. */
+  #isOverdue({ machine, leading }: Stripe, series: Series): boolean {
+    const { isOpen, end } = series.progress
+    if (!isOpen || end >= machine.tail.storedEnd) return false
+    if (!leading) return true
+    const backlog = this.#works.get(series)?.backlog
+    if (backlog?.from !== end || backlog.to === end) return machine.archive.holdsAppends
+    return backlog.first !== undefined && this.#context.clock.realtime() - backlog.first.timeMs >= OVERDUE_MS
   }
 
   #workOf(stripe: Stripe, series: Series): Work {
@@ -98,6 +117,7 @@ export class Packing {
       extendedAtMs: this.#context.clock.monotonic(),
       isBusy: false,
       urgentTo: 0,
+      isPressed: false,
     }
     this.#works.set(series, work)
     return work
@@ -149,7 +169,7 @@ export class Packing {
     const isFar = isUrgent || backlog.lookedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= FOLLOW_MS
     if (clearTo > from && isFar) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
     if (first === undefined) return false
-    const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, plan().shortestLocalAgeMs(archive.name)))
+    const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, work.isPressed ? 0 : plan().shortestLocalAgeMs(archive.name)))
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < ageMsMax) return false
     const gate = this.#gates.get(archive.name) ?? new Gate({ countMax: PACKS_AT_ONCE })
     this.#gates.set(archive.name, gate)

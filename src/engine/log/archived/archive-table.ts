@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
+// What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted`, `holdsAppends` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
 import type { KvOperation, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { FilterSet } from '../filter-set.ts'
@@ -24,6 +24,8 @@ export class ArchiveTable {
   readonly keys: ArchiveKeys
   /** By archive, what the settings of this node send there. Until each has an open series with that selection, no record goes. */
   wanted: ReadonlyMap<string, Selection> = new Map()
+  /** While this replica leads it takes no batches: a node is short of room, and gets none back before an archive has caught up. */
+  holdsAppends = false
   #series: readonly Series[] = []
   readonly #hidden = new Map<string, Position>()
   #head: Head = { index: 0, nextSeries: 0 }
