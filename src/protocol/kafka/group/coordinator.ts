@@ -183,6 +183,12 @@ export class Coordinator implements Component {
     return this.isAvailable && this.#nodeFor(groupId, claim) === this.#brokers.self
   }
 
+  /** When the node of this claim was missed; undefined if it is live, or this node has never missed one. */
+  #lossOf(claim: StoredClaim | undefined): number | undefined {
+    const { live, missedAtMs } = this.#brokers
+    return claim?.node !== undefined && !live.includes(claim.node) && Number.isFinite(missedAtMs) ? missedAtMs : undefined
+  }
+
   #occupy(groupId: string, work: Promise<KafkaError>): Promise<KafkaError> {
     const busy = work.finally(() => this.#busy.delete(groupId))
     this.#busy.set(groupId, busy)
@@ -199,7 +205,7 @@ export class Coordinator implements Component {
       // A coordinator that lags behind the last one would take partitions of new topics away from the members.
       const [taken] = await Promise.all([this.#store.take(groupId, claim), this.#topics.upToDate()])
       if (!this.isAvailable) return KAFKA_ERROR.notCoordinator
-      this.#held.set(groupId, new HeldGroup(this.#host, groupId, taken))
+      this.#held.set(groupId, new HeldGroup(this.#host, groupId, taken, this.#lossOf(claim)))
       return KAFKA_ERROR.none
     } catch (error) {
       if (!isPlatformError(error)) throw error

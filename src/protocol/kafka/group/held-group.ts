@@ -12,6 +12,7 @@ import { ConsumerGroup } from './core/consumer-group.ts'
 import type { TopicCatalogue } from './core/consumer-member.ts'
 import type { GroupLimits } from './core/membership.ts'
 import { OffsetTable } from './core/offset-table.ts'
+import { missedSince } from './core/predecessor.ts'
 import type { GroupRecord, TakenGroup } from './store/group-store.ts'
 
 /** The coordinator, as its groups see it. */
@@ -51,7 +52,8 @@ export class HeldGroup {
   #timerMs = Number.POSITIVE_INFINITY
   #isGivenUp = false
 
-  constructor(host: GroupHost, id: string, { record, members, blocks }: TakenGroup) {
+  /** `lostAtMs`: see `missedSince`. */
+  constructor(host: GroupHost, id: string, { record, members, blocks }: TakenGroup, lostAtMs: number | undefined) {
     const { clock } = host.ports
     this.id = id
     this.offsets = new OffsetTable(blocks)
@@ -59,9 +61,11 @@ export class HeldGroup {
     this.#record = record
     this.#usedAtMs = clock.realtime()
     const snapshot = members?.snapshot
+    const nowMs = clock.monotonic()
+    const missedSinceMs = missedSince(nowMs, lostAtMs)
     if (snapshot === undefined) this.#members = new ClassicGroup()
-    else if (snapshot.type === 'classic') this.#members = ClassicGroup.restore(snapshot, clock.monotonic())
-    else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, host.settings().consumerSessionTimeout, clock.monotonic())
+    else if (snapshot.type === 'classic') this.#members = ClassicGroup.restore(snapshot, nowMs, missedSinceMs)
+    else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, host.settings().consumerSessionTimeout, nowMs, missedSinceMs)
     // Members that were still joining are not stored: then the group is empty from now on.
     this.#emptySinceMs = members === undefined || this.#members.size > 0 ? 0 : members.emptySinceMs || this.#usedAtMs
     this.#seen.generation = this.#members.generation

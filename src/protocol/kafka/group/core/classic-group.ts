@@ -74,7 +74,7 @@ export class ClassicGroup implements Membership {
   }
 
   /** Every member gets a whole session timeout to find this coordinator. */
-  static restore(snapshot: ClassicSnapshot, nowMs: number): ClassicGroup {
+  static restore(snapshot: ClassicSnapshot, nowMs: number, missedSinceMs = nowMs): ClassicGroup {
     const group = new ClassicGroup(snapshot.generation)
     group.protocolType = snapshot.protocolType
     if (snapshot.members.length === 0) return group
@@ -83,7 +83,7 @@ export class ClassicGroup implements Membership {
     group.#leader = snapshot.leader
     const owesSync = snapshot.state === 'CompletingRebalance'
     for (const { id, offer, assignment } of snapshot.members)
-      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync, missedSinceMs: nowMs })
+      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync, missedSinceMs })
     if (snapshot.state !== 'Stable') group.#beginPhase(nowMs)
     return group
   }
@@ -164,7 +164,9 @@ export class ClassicGroup implements Membership {
   checkCommit(sender: Sender, nowMs: number): KafkaError {
     if (sender.generation < 0 && this.state === 'Empty') return KAFKA_ERROR.none
     const error = this.#hear(sender, nowMs)
-    return error === KAFKA_ERROR.none && this.state === 'CompletingRebalance' ? KAFKA_ERROR.rebalanceInProgress : error
+    if (error !== KAFKA_ERROR.none || this.state !== 'CompletingRebalance') return error
+    this.#noteOvertaken(sender)
+    return KAFKA_ERROR.rebalanceInProgress
   }
 
   tick(nowMs: number): readonly string[] {
@@ -234,7 +236,12 @@ export class ClassicGroup implements Membership {
   #hear(sender: Sender, nowMs: number): KafkaError {
     const error = this.#checkSender(sender)
     if (error === KAFKA_ERROR.none) this.#renew(must(this.#members.get(sender.memberId), 'the sender was checked'), nowMs)
+    else if (error === KAFKA_ERROR.illegalGeneration) this.#noteOvertaken(sender)
     return error
+  }
+
+  #noteOvertaken({ memberId }: Sender): void {
+    must(this.#members.get(memberId), 'the sender was checked').overtakenBy = this.generation
   }
 
   #joinNew(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
@@ -258,12 +265,14 @@ export class ClassicGroup implements Membership {
   }
 
   /**
-   * A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. After the loss of a
-   * broker it may have no such reason: then its assignment decides whether the others have to join too (D-881).
+   * A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. It may have no such
+   * reason after the loss of a broker, or when a request that waited behind its last JoinGroup was refused: then its assignment decides whether
+   * the others have to join too (D-881, D-882).
    */
   #rejoin(member: ClassicMember, join: Join, { isAfterLoss }: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
     const isLeader = member.id === this.#leader
-    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && (!isLeader || isAfterLoss))
+    const wantsRebalance = isLeader && !isAfterLoss && member.overtakenBy !== this.generation
+    const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && !wantsRebalance)
     if (isAnswered && offersSameProtocols(member.offer, join.offer)) {
       if (isLeader && this.state === 'Stable') this.#rejoinedGeneration = this.generation
       this.#renew(member, nowMs)

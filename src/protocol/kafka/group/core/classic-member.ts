@@ -63,6 +63,8 @@ export interface ClassicMember extends StoredMember {
   isNew: boolean
   /** It has not asked for its assignment of this generation yet. */
   owesSync: boolean
+  /** The last generation whose beginning has made a commit or heartbeat of the member fail. */
+  overtakenBy: number | undefined
   /** Does not count while a request of the member waits. */
   expiresMs: number
   joining: ((answer: JoinAnswer) => void) | undefined
@@ -75,6 +77,7 @@ export const classicMember = (id: string, offer: MemberOffer, nowMs: number): Cl
   assignment: NO_BYTES,
   isNew: true,
   owesSync: false,
+  overtakenBy: undefined,
   expiresMs: nowMs + offer.sessionTimeoutMs,
   missedSinceMs: undefined,
   joining: undefined,

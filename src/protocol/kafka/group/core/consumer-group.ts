@@ -66,11 +66,17 @@ export class ConsumerGroup implements Membership {
   }
 
   /** Every member gets a whole session timeout to find this coordinator. */
-  static restore(catalogue: TopicCatalogue, snapshot: ConsumerSnapshot, sessionTimeoutMs: number, nowMs: number): ConsumerGroup {
+  static restore(
+    catalogue: TopicCatalogue,
+    snapshot: ConsumerSnapshot,
+    sessionTimeoutMs: number,
+    nowMs: number,
+    missedSinceMs = nowMs,
+  ): ConsumerGroup {
     const group = new ConsumerGroup(catalogue, snapshot.generation)
     for (const stored of snapshot.members) {
       const revokesUntilMs = nowMs + Math.max(sessionTimeoutMs, stored.profile.rebalanceTimeoutMs)
-      group.#add({ ...stored, expiresMs: nowMs + sessionTimeoutMs, missedSinceMs: nowMs, revokesUntilMs })
+      group.#add({ ...stored, expiresMs: nowMs + sessionTimeoutMs, missedSinceMs, revokesUntilMs })
       group.dueMs = nowMs + sessionTimeoutMs
     }
     for (const matches of snapshot.matches) group.#matches.set(matches.regex, { ...matches, version: NO_VERSION })

@@ -10,12 +10,18 @@ export interface ClientOfMember {
 
 export interface StoredMember {
   expiresMs: number
-  /** Set while a member that was stored has not been heard by this coordinator: when the group was taken up. */
+  /** Set while a member that was stored has not been heard by this coordinator: since when it could have been. */
   missedSinceMs: number | undefined
 }
 
-/** More than the usual time between two heartbeats. It counts from the taking up of the group, which is over a second after the former coordinator was lost. */
+/** More than the usual time between two heartbeats. */
 const SUCCEEDED_SESSION_MS = 4_000
+/** So much of that is left when the group is taken up, however late that is. */
+const AFTER_TAKING_MS_MIN = 1_500
+
+/** Since when the members of a group that is taken up now count as missed. `lostAtMs`: when its former coordinator was found to be gone, if it was. */
+export const missedSince = (nowMs: number, lostAtMs = nowMs): number =>
+  Math.max(lostAtMs, nowMs - (SUCCEEDED_SESSION_MS - AFTER_TAKING_MS_MIN))
 
 /** Returns when the shortened session ends; Infinity if no member was found. A static member keeps its session. */
 export function hurryPredecessor<Member extends StoredMember>(

@@ -109,6 +109,21 @@ describe('a coordinator that follows another', () => {
     assert.equal(await listed(await world.node(2)), 'g CompletingRebalance')
   })
 
+  it('waits for the former self of a client that starts over for 4 s from the loss of its node, and 1.5 s at least', async () => {
+    for (const [lostForMs, waitMs] of [
+      [1000, 3000],
+      [9000, 1500],
+    ] as const) {
+      const world = await GroupWorld.create()
+      await member(await world.node(1))
+      const two = await world.node(2)
+      Object.assign(two.side.brokers, { missedAtMs: world.clock.monotonic() - lostForMs })
+      const beganMs = world.clock.monotonic()
+      assert.equal((await two.call(JOIN_GROUP, JOIN, 3)).members.length, 1)
+      assert.equal(Math.floor((world.clock.monotonic() - beganMs) / 500) * 500, waitMs)
+    }
+  })
+
   it('is looked for by those who waited at the former one', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)

@@ -235,6 +235,18 @@ describe('a classic group', () => {
     assert.equal(story.rejoin('b').answer?.generation, 3)
   })
 
+  it('does not rebalance again for a leader whose commit was overtaken by the last rebalance', () => {
+    for (const staleGeneration of [2, 3]) {
+      const story = stable()
+      story.rejoin('a')
+      story.rejoin('b')
+      assert.notEqual(story.commit('a', staleGeneration), KAFKA_ERROR.none)
+      story.sync('a')
+      assert.equal(story.rejoin('a').answer?.generation, 3)
+      assert.deepEqual([story.sync('a').answer?.error, story.commit('a'), story.heartbeat('b')], [0, 0, 0])
+    }
+  })
+
   it('goes on with a rebalance at the next coordinator, without waiting for a member that has left', () => {
     const story = stable()
     story.group.leave({ memberId: 'a', instanceId: null }, story.nowMs)
