@@ -44,7 +44,7 @@ export function composeRecords(
   topics.follow((removed) => {
     if (removed.length > 0) waiters.wakeAll()
   })
-  const losses = new LossNotice(clock, brokers)
+  const losses = new LossNotice(clock, brokers, waiters)
   const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters, losses })
   const search = new TimeSearch({ compression, store, partitions, reader, share })
   const offsets = new OffsetService({ topics, lookup, ends, search })

@@ -68,7 +68,7 @@ export class FetchService {
     )
     const all = byTopic.flat()
     const fetches = all.filter((one) => one instanceof PartitionFetch)
-    if (fetches.length > 0 && this.#parts.losses.tells(call)) for (const fetch of fetches) fetch.error = KAFKA_ERROR.notLeaderOrFollower
+    this.#tellLoss(fetches, call)
     const room: ResponseRoom = { takenBytes: 0, bytesMax: 0 }
     try {
       await this.#catchUp(fetches, call.caller)
@@ -85,6 +85,10 @@ export class FetchService {
       this.#heldBytes -= room.takenBytes
       this.#parts.memory.noteBulk?.(room.takenBytes)
     }
+  }
+
+  #tellLoss(fetches: readonly PartitionFetch[], call: Call): void {
+    if (fetches.length > 0 && this.#parts.losses.tells(call)) for (const fetch of fetches) fetch.error = KAFKA_ERROR.notLeaderOrFollower
   }
 
   /** An offset beyond the end may come from a node that is ahead of this one. */
@@ -138,7 +142,7 @@ export class FetchService {
     this.#heldBytes += room.takenBytes - before - reserved
   }
 
-  /** Until a log grows, a topic goes, the time is up, or the connection ends. */
+  /** Until a log grows, a topic or a broker goes, the time is up, or the connection ends. */
   async #wait(fetches: readonly PartitionFetch[], caller: Caller, untilMs: number): Promise<void> {
     const { clock, waiters } = this.#parts
     let stop = (): void => {}
@@ -158,8 +162,9 @@ export class FetchService {
     this.#waiting--
   }
 
-  /** Topics, rights and the standing of the node may have changed during a wait. */
-  #checkAgain(fetches: readonly PartitionFetch[], { caller, version }: Call): void {
+  /** Topics, rights, the brokers and the standing of the node may have changed during a wait. */
+  #checkAgain(fetches: readonly PartitionFetch[], call: Call): void {
+    const { caller, version } = call
     const gone = version >= FETCH_BY_ID_FROM ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition
     let before: PartitionFetch | undefined
     for (const fetch of fetches) {
@@ -170,6 +175,7 @@ export class FetchService {
       else if (!caller.rights.mayRead(name, filter)) fetch.error = KAFKA_ERROR.topicAuthorizationFailed
       before = fetch
     }
+    this.#tellLoss(fetches, call)
   }
 
   async #resultOf(fetch: PartitionFetch, { isolation }: Request, { caller, version }: Call): Promise<Result> {

@@ -3,6 +3,7 @@
 // but ask for it at once when a fetch is told that a leader has moved (D-881).
 import type { Clock } from '#base/port/clock'
 import type { Call, Caller } from '../service.ts'
+import type { GrowthWaiters } from './growth-waiters.ts'
 
 /** The nodes that serve Kafka clients now. `changed` is called after `live` has changed. */
 export interface LiveNodes {
@@ -19,24 +20,34 @@ export class LossNotice {
   readonly #clock: Pick<Clock, 'monotonic'>
   /** Connections that know of the last loss. */
   #told = new WeakSet<Caller>()
+  /** The nodes that were lost lately and are not back. One that is back answers its former clients itself. */
+  #lost: readonly number[] = []
   #untilMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Pick<Clock, 'monotonic'>, brokers: LiveNodes) {
+  /** Fetches that wait are woken by a loss, so that they are told at once. */
+  constructor(clock: Pick<Clock, 'monotonic'>, brokers: LiveNodes, waiters: Pick<GrowthWaiters, 'wakeAll'>) {
     this.#clock = clock
     let before = brokers.live
     brokers.follow(() => {
-      if (before.some((node) => !brokers.live.includes(node))) {
-        this.#told = new WeakSet()
-        this.#untilMs = clock.monotonic() + NOTICE_MS
-      }
+      const isAway = (node: number): boolean => !brokers.live.includes(node)
+      const gone = before.filter(isAway)
       before = brokers.live
+      this.#lost = [...(this.#isDue ? this.#lost.filter(isAway) : []), ...gone]
+      if (gone.length === 0) return
+      this.#told = new WeakSet()
+      this.#untilMs = clock.monotonic() + NOTICE_MS
+      waiters.wakeAll()
     })
   }
 
   /** Whether this fetch is to be refused. True once for each connection and loss. */
   tells({ caller, version }: Call): boolean {
-    if (version !== KAFKAJS_VERSION || this.#clock.monotonic() >= this.#untilMs || this.#told.has(caller)) return false
+    if (version !== KAFKAJS_VERSION || !this.#isDue || this.#told.has(caller)) return false
     this.#told.add(caller)
     return true
+  }
+
+  get #isDue(): boolean {
+    return this.#lost.length > 0 && this.#clock.monotonic() < this.#untilMs
   }
 }

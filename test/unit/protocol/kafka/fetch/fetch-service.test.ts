@@ -36,7 +36,7 @@ function rig(filter?: string) {
     ends: new PartitionEnds(logs, { catchUp: () => node.catchUp(), endOfMatching: async (log) => logs.extent(log).end }, topics),
     reader: new PartitionReader(clock, logs, new ViewBatches(PROPERTIES)),
     share: new LoopShare(clock),
-    losses: new LossNotice(clock, brokers),
+    losses: new LossNotice(clock, brokers, waiters),
     lookup: new PartitionLookup(topics, node),
   })
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
@@ -90,6 +90,20 @@ test('a fetch in the version of kafkajs is told once that leaders have moved, af
   change(1)
   clock.pass(15_000)
   assert.equal(await errorAt(11), 0)
+})
+
+test('a waiting fetch of kafkajs is told of a lost broker at once, and no fetch is once that broker is back', async () => {
+  const { brokers, begin, produce } = rig()
+  const change = (...live: number[]): void => Object.assign(brokers, { live }).changed()
+  produce(0, 'a')
+  const [waiting, ofOtherClient] = [begin([1], { version: 11 }), begin([1])]
+  assert.equal(await waiting(), undefined)
+  change(1)
+  assert.deepEqual([errorsOf(await waiting()), await ofOtherClient()], [[KAFKA_ERROR.notLeaderOrFollower], undefined])
+  change(1, 2)
+  change(1)
+  change(1, 2)
+  assert.deepEqual(errorsOf(await begin([0], { version: 11 })()), [0])
 })
 
 test('a fetch waits until it has min_bytes, also from partitions that have no log yet', async () => {
