@@ -202,17 +202,15 @@ describe('topics on one node', () => {
 
   it('hides and guards topics by the access rules', async () => {
     const asked = { topics: [{ name: 'secret' }, { name: 'read-only' }], wantsTopicOperations: true }
-    assert.deepEqual(errorsOf((await wire.call(METADATA, asked)).topics), [
-      KAFKA_ERROR.topicAuthorizationFailed,
-      KAFKA_ERROR.unknownTopicOrPartition,
-    ])
+    // Read, describe, describe configs.
+    const reading = (1 << 3) | (1 << 8) | (1 << 10)
+    const outcomes = async () => (await wire.call(METADATA, asked)).topics.flatMap(({ error, operations }) => [error, operations])
+    assert.deepEqual(await outcomes(), [KAFKA_ERROR.topicAuthorizationFailed, 0, KAFKA_ERROR.unknownTopicOrPartition, reading])
     const refused = [KAFKA_ERROR.topicAuthorizationFailed, KAFKA_ERROR.topicAuthorizationFailed]
     assert.deepEqual(errorsOf((await wire.call(CREATE_TOPICS, asked)).topics), refused)
     for (const { name } of asked.topics) await api.ask('POST', '/kafka/topics', { name })
 
-    const [secret, readOnly] = (await wire.call(METADATA, asked)).topics
-    // Read, describe, describe configs.
-    assert.deepEqual([secret?.error, readOnly?.operations], [KAFKA_ERROR.topicAuthorizationFailed, (1 << 3) | (1 << 8) | (1 << 10)])
+    assert.deepEqual(await outcomes(), [KAFKA_ERROR.topicAuthorizationFailed, 0, KAFKA_ERROR.none, reading])
     assert.deepEqual(
       (await admin.listTopics()).filter((name) => name === 'secret' || name === 'read-only'),
       ['read-only'],

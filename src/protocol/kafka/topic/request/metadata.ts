@@ -123,8 +123,15 @@ function answerFor(side: TopicSide, request: Request, call: Call, wanted: Wanted
     name: isById(wanted) && call.version >= NULL_NAMES_FROM ? null : (wanted.name ?? ''),
     id: wanted.id,
     partitions: [],
+    // kafka-python fails on the value for "omitted" when it has asked.
+    operations: request.wantsTopicOperations ? operationsOfMissing(call, wanted, topic) : OPERATIONS_OMITTED,
   }
 }
+
+const operationsOfMissing = (call: Call, wanted: Wanted, hidden: KnownTopic | undefined): number =>
+  hidden !== undefined || isById(wanted) || refusalOf(call, wanted) !== undefined
+    ? 0
+    : topicOperations(call.caller.rights, { name: wanted.name ?? '' })
 
 const describe = ({ places }: TopicSide, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicAnswer => ({
   error: KAFKA_ERROR.none,

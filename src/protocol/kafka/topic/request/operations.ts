@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // "Authorized operations": what a client may do, as a set of bits that are numbered like the operations of Kafka's access rules.
 import type { Rights } from '../../service.ts'
-import type { KafkaTopic } from '../topic.ts'
 
 /** The client has not asked. */
 export const OPERATIONS_OMITTED = -(2 ** 31)
@@ -22,8 +21,8 @@ export const CLUSTER_OPERATIONS = CREATE | DESCRIBE | DESCRIBE_CONFIGS | IDEMPOT
 /** Of a consumer group that the client may use. */
 export const GROUP_OPERATIONS = READ | DELETE | DESCRIBE
 
-/** Of a topic that the client sees. */
-export function topicOperations(rights: Rights, { name, filter }: KafkaTopic): number {
+/** Of a topic that the client sees, or would see if it were there. */
+export function topicOperations(rights: Rights, { name, filter }: { readonly name: string; readonly filter?: string | undefined }): number {
   const { read, write } = rights.grants(name, filter)
   const managing = read && write ? DELETE | ALTER | ALTER_CONFIGS : 0
   return DESCRIBE | DESCRIBE_CONFIGS | (read ? READ : 0) | (write ? WRITE | CREATE : 0) | managing
