@@ -3,8 +3,9 @@
 //
 //   node dist/test/bench/kafka-clients.js [--nodes 1|3] [--down SECONDS] [--tuned producers|all] [--set KEY=VALUE] [CLIENT…]
 //
-// The table says what was lost or repeated, and for how long a partition took no message ("producer s") or gave none to the group ("group s"). On one node these pauses
-// include the time in which it is down. A group gets nothing while its producer waits. --tuned gives @platformatic/kafka the settings that
+// The table says what was lost or repeated, and for how many seconds a partition took no message ("producer") or gave none to the group after a kill, a
+// join and a leave. On one node the pauses include the time in which it is down. A group gets nothing while its producer waits.
+// --tuned gives @platformatic/kafka the settings that
 // docs/kafka.md advises. It ends with 1 when messages are lost, doubled or out of order, or a client does not go on.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -14,6 +15,7 @@ import { messageOf } from '#base/error'
 import { startKafkaCluster, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
 import { CONFLUENT_PROGRAM, KAFKA_PYTHON_PROGRAM, PARTITIONS, SteadyClients } from '../cluster/kafka/steady-clients.ts'
 import type { TestLife } from '../cluster/server-process.ts'
+import { Trial } from './kafka/trial.ts'
 import { isSafe, type Verdict, verdictOf } from './kafka/verdict.ts'
 
 const ALL_CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
@@ -31,7 +33,7 @@ const NODE_PROGRAM = fileURLToPath(new URL('kafka/steady-program.js', import.met
 const ROUND_MS = 500
 /** Longer than the longest session that one of the clients asks for. */
 const PATIENCE_MS = 90_000
-/** In which members hear of a change of their group. */
+/** In which members hear of a change of their group, or of a node that is back. */
 const SETTLE_MS = 6_000
 
 /** It takes zstd from Node.js. */
@@ -68,37 +70,45 @@ async function withAdmin<Result>(bootstrap: string, work: (admin: Admin) => Prom
 }
 
 /** A client that fails, or takes too long, is said and not waited for again. */
-async function withEach(running: Map<string, SteadyClients>, step: string, work: (clients: SteadyClients) => Promise<void>): Promise<void> {
-  const beganMs = performance.now()
-  const late = sleep(PATIENCE_MS, 'it does not go on', { ref: false })
-  const times = [...running].map(async ([name, clients]) => {
-    const failure = await Promise.race([work(clients).catch(messageOf), late])
-    if (failure !== undefined) running.delete(name)
-    return `${name} ${failure ?? `${((performance.now() - beganMs) / 1000).toFixed(1)} s`}`
+async function withEach(running: Map<string, Trial>, step: string, work: (trial: Trial) => Promise<string>): Promise<void> {
+  const late = async (): Promise<never> => {
+    await sleep(PATIENCE_MS, undefined, { ref: false })
+    throw new Error('it does not go on')
+  }
+  const outcomes = [...running].map(async ([name, trial]) => {
+    const outcome = await Promise.race([work(trial), late()]).catch((error: unknown) => {
+      running.delete(name)
+      return messageOf(error)
+    })
+    return `${name} ${outcome}`
   })
-  console.error(`${step}: ${(await Promise.all(times)).join(', ')}`)
+  console.error(`${step}: ${(await Promise.all(outcomes)).join(', ')}`)
 }
 
-async function disturb(nodes: Nodes, running: Map<string, SteadyClients>, downMs: number): Promise<void> {
-  await withEach(running, 'at the start', (clients) => clients.goOn())
+async function disturb(nodes: Nodes, running: Map<string, Trial>, downMs: number): Promise<void> {
+  await withEach(running, 'at the start', (trial) => trial.goOnAfter('start'))
   for (const turn of [1, 2, 3]) {
-    for (const clients of running.values()) clients.changeGroup(turn === 1 ? 'join' : 'leave')
+    const change = turn === 1 ? 'join' : 'leave'
+    for (const { clients } of running.values()) clients.changeGroup(change)
     await sleep(SETTLE_MS)
-    await withEach(running, 'after a change of the group', (clients) => clients.goOn())
+    await withEach(running, `a member ${change}s`, (trial) => trial.goOnAfter(change))
     const startAgain = await nodes.kill(turn)
     const killedMs = performance.now()
     await sleep(downMs)
     await startAgain()
-    await withEach(running, `after kill ${turn} and ${Math.round(performance.now() - killedMs)} ms down`, (clients) => clients.goOn())
+    const step = `kill ${turn}, ${Math.round(performance.now() - killedMs)} ms down`
+    await sleep(SETTLE_MS)
+    await withEach(running, step, (trial) => trial.goOnAfter('kill'))
   }
-  await withEach(running, 'to the end', (clients) => clients.finish())
+  await withEach(running, 'to the end', ({ clients }) => clients.finish().then(() => 'done'))
 }
 
-async function report(bootstrap: string, all: ReadonlyMap<string, SteadyClients>): Promise<boolean> {
+async function report(bootstrap: string, all: ReadonlyMap<string, Trial>): Promise<boolean> {
   const table: Record<string, Verdict> = {}
-  for (const [name, clients] of all) {
+  for (const [name, trial] of all) {
+    const { clients } = trial
     const [offsets] = await withAdmin(bootstrap, (admin) => admin.fetchOffsets({ groupId: name, topics: [name] }))
-    table[name] = verdictOf(clients, new Map(offsets?.partitions.map(({ partition, offset }) => [partition, Number(offset)])))
+    table[name] = verdictOf(trial, new Map(offsets?.partitions.map(({ partition, offset }) => [partition, Number(offset)])))
     const reasons = new Set([...clients.lines('refused'), ...clients.lines('restarted')].map(({ kind, text }) => `${kind}: ${text}`))
     for (const reason of reasons) console.error(`${name} ${reason}`)
   }
@@ -130,7 +140,7 @@ async function main(): Promise<void> {
         codecs: CLIENTS[name]?.codecs ?? [],
       })
     }
-    const all = new Map(names.map((name) => [name, start(name)]))
+    const all = new Map(names.map((name) => [name, new Trial(start(name))]))
     const running = new Map(all)
     await disturb(nodes, running, Number(down) * 1000)
     if (!(await report(nodes.bootstrap, all)) || running.size < all.size) process.exitCode = 1

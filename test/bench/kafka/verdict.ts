@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the lines of steady clients come to.
-import { type Line, PARTITIONS, SEEK_OFFSET, type SteadyClients } from '../../cluster/kafka/steady-clients.ts'
+import { type Line, PARTITIONS, SEEK_OFFSET } from '../../cluster/kafka/steady-clients.ts'
+import { secondsOf, type Trial } from './trial.ts'
 
 const placeOf = ({ partition, offset, number }: Line): string => `${partition} ${offset} ${number}`
 const repeatsIn = (lines: readonly Line[]): number => lines.length - new Set(lines.map(({ number }) => number)).size
-const secondsOf = (ms: number): number => Math.round(ms / 100) / 10
 
 /** A row of the table. `committed`: the offsets of the group, by partition. */
-export function verdictOf(clients: SteadyClients, committed: ReadonlyMap<number, number>) {
+export function verdictOf(trial: Trial, committed: ReadonlyMap<number, number>) {
+  const { clients } = trial
   const acknowledged = clients.lines('acknowledged')
   const lackingIn = (kind: Line['kind']): number => {
     const places = new Set(clients.lines(kind).map(placeOf))
@@ -26,8 +27,10 @@ export function verdictOf(clients: SteadyClients, committed: ReadonlyMap<number,
     'wrong seeks': sum((partition) => Number(clients.lines('sought', partition)[0]?.offset !== SEEK_OFFSET)),
     uncommitted: sum((partition) => Math.abs(storedIn(partition).length - (committed.get(partition) ?? 0))),
     restarts: clients.lines('restarted').length,
-    'producer s': secondsOf(clients.longestPauseMs('acknowledged')),
-    'group s': secondsOf(clients.longestPauseMs('consumed')),
+    producer: secondsOf(clients.longestPauseMs('acknowledged')),
+    kill: trial.longestPauseAfter('kill'),
+    join: trial.longestPauseAfter('join'),
+    leave: trial.longestPauseAfter('leave'),
   }
 }
 

@@ -99,10 +99,15 @@ export class SteadyClients {
     await this.until(({ kind }) => kind === 'done')
   }
 
-  /** In which one of the partitions saw nothing of this kind. */
-  longestPauseMs(kind: Line['kind']): number {
+  /** The time of the newest line, by the clock of the program. */
+  get nowMs(): number {
+    return this.#lines.at(-1)?.atMs ?? 0
+  }
+
+  /** In which one of the partitions saw nothing of this kind. Only pauses that have ended after `sinceMs` count. */
+  longestPauseMs(kind: Line['kind'], sinceMs = 0): number {
     const pauses = PARTITIONS.flatMap((partition) =>
-      this.lines(kind, partition).map(({ atMs }, at, all) => atMs - (all[at - 1]?.atMs ?? atMs)),
+      this.lines(kind, partition).map(({ atMs }, at, all) => (atMs > sinceMs ? atMs - (all[at - 1]?.atMs ?? atMs) : 0)),
     )
     return pauses.reduce((longest, ms) => Math.max(longest, ms), 0)
   }

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+// The clients of one library, and how long their group has paused after each kind of disturbance.
+import type { SteadyClients } from '../../cluster/kafka/steady-clients.ts'
+
+export type Disturbance = 'start' | 'join' | 'leave' | 'kill'
+
+export const secondsOf = (ms: number): number => Math.round(ms / 100) / 10
+
+export class Trial {
+  readonly clients: SteadyClients
+  readonly #longestMs = new Map<Disturbance, number>()
+  /** The pauses that have ended until then are booked. */
+  #bookedMs = 0
+
+  constructor(clients: SteadyClients) {
+    this.clients = clients
+  }
+
+  /** Waits until the clients go on, and books the pauses since the last call. Resolves with the longest one of the group, as text. */
+  async goOnAfter(disturbance: Disturbance): Promise<string> {
+    await this.clients.goOn()
+    const pauseMs = this.clients.longestPauseMs('consumed', this.#bookedMs)
+    this.#bookedMs = this.clients.nowMs
+    this.#longestMs.set(disturbance, Math.max(pauseMs, this.#longestMs.get(disturbance) ?? 0))
+    return `${secondsOf(pauseMs)} s`
+  }
+
+  /** In seconds. */
+  longestPauseAfter(disturbance: Disturbance): number {
+    return secondsOf(this.#longestMs.get(disturbance) ?? 0)
+  }
+}
