@@ -27,6 +27,8 @@ import type { Numbering } from './sequence-guard.ts'
 const MESSAGES_MAX = 1_000_000
 /** Consumers that know no later version of Produce may not know zstd. */
 const ZSTD_VERSION_MIN = 7
+/** So many records of a batch are named as invalid: a small compressed batch must not cause a large response. */
+const CULPRITS_MAX = 100
 
 export type CheckPorts = Pick<Ports, 'clock' | 'compression'>
 
@@ -99,10 +101,14 @@ function checkHeader(batch: Buffer, version: number): BatchRefusal | undefined {
 /** Returns the newest time of a record. */
 function checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted }: ProduceRules): number | BatchRefusal {
   let newestMs = NONE
+  let keyless: number[] | undefined
   try {
     const records = new KafkaRecordCursor(compression, batch)
-    while (records.next()) {
-      if (isCompacted && records.key.isNull) return invalid('a compacted topic takes no message without a key')
+    for (let index = 0; keyless?.length !== CULPRITS_MAX && records.next(); index++) {
+      if (isCompacted && records.key.isNull) {
+        keyless ??= []
+        keyless.push(index)
+      }
       newestMs = Math.max(newestMs, records.timeMs)
       records.skipHeaders()
     }
@@ -110,5 +116,6 @@ function checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted 
     if (!isPlatformError(error)) throw error
     return invalid(messageOf(error))
   }
-  return newestMs
+  if (keyless === undefined) return newestMs
+  return new BatchRefusal(KAFKA_ERROR.invalidRecord, 'a compacted topic takes no message without a key', keyless)
 }

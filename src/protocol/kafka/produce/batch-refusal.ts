@@ -8,10 +8,13 @@ export class BatchRefusal {
   readonly error: KafkaError
   /** For the client and the log of the node. */
   readonly why: string
+  /** The records that are to blame, by their place in the batch, so that the application can send the others again (KIP-467). */
+  readonly culprits: readonly number[]
 
-  constructor(error: KafkaError, why: string) {
+  constructor(error: KafkaError, why: string, culprits: readonly number[] = []) {
     this.error = error
     this.why = why
+    this.culprits = culprits
   }
 }
 

@@ -215,7 +215,8 @@ export class ProduceService {
     const { guard } = this.#connectionOf(caller)
     // "Out of order" ends a producer of librdkafka that has once taken the batch before for possibly stored (D-870).
     const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, numberingOf(batch)) ? OVERTAKING : reason
-    entry.result = { index, error: refusal.error, message: refusal.why }
+    const recordErrors = refusal.culprits.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.why : null }))
+    entry.result = { index, error: refusal.error, message: refusal.why, recordErrors }
     this.#refused.add(1)
     // The rights have logged their refusal themselves.
     if (refusal !== NOT_ALLOWED)

@@ -66,6 +66,12 @@ test('a batch that may not be stored is refused with the code that Kafka has for
   assert.equal(errorOf(Buffer.from(GOOD), { batchBytesMax: GOOD.length }), KAFKA_ERROR.none)
 })
 
+test('the records without a key are named when a compacted topic refuses their batch, up to 100 of them', () => {
+  const culpritsOf = (batch: Buffer): readonly number[] => (admit(batch, { isCompacted: true }) as BatchRefusal).culprits
+  assert.deepEqual(culpritsOf(sentBatch(['a', { key: 'k', value: 'b' }, 'c'])), [0, 2])
+  assert.equal(culpritsOf(sentBatch(Array.from({ length: 150 }, String))).length, 100)
+})
+
 test('whatever byte of a batch is wrong, it is refused or can be read', () => {
   for (let at = BATCH_AT.attributes + 2; at < GOOD.length; at++) {
     for (const byte of [0, 1, 0x7f, 0x80, 0xff]) {
