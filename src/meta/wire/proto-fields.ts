@@ -4,6 +4,7 @@
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { writeVarint } from '#base/varint'
 
 const WIRE_VARINT = 0
 const WIRE_FIXED64 = 1
@@ -23,6 +24,7 @@ export class ProtoWriter {
 
   optionalNumber(field: number, value: number | undefined): this {
     if (value === undefined) return this
+    assert(Number.isSafeInteger(value) && value >= 0, 'a varint written from memory is a safe, non-negative integer')
     const scratch = Buffer.allocUnsafe(TAG_BYTES_MAX + VARINT_BYTES_MAX)
     const at = writeVarint(scratch, field * 8 + WIRE_VARINT, 0)
     this.#parts.push(scratch.subarray(0, writeVarint(scratch, value, at)))
@@ -159,15 +161,6 @@ class Reader {
 }
 
 const EMPTY = Buffer.alloc(0)
-
-function writeVarint(into: Buffer, value: number, at: number): number {
-  assert(Number.isSafeInteger(value) && value >= 0, 'a varint written from memory is a safe, non-negative integer')
-  let rest = value
-  let next = at
-  for (; rest >= 0x80; rest = Math.floor(rest / 128)) into[next++] = (rest % 128) + 0x80
-  into[next++] = rest
-  return next
-}
 
 function add<T>(fields: Map<number, T[]>, field: number, value: T): void {
   const values = fields.get(field)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes the values of one Kafka response. Large pieces of records are not copied: they leave as they are, between the bytes that are written here.
+import { writeVarint } from '#base/varint'
 
 /** Smaller pieces cost less to copy than to hand to the socket each by itself. */
 const COPIED_BYTES_MAX = 8 * 1024
@@ -86,9 +87,7 @@ export class WireWriter {
 
   #varint(value: number): void {
     const bytes = this.#room(5)
-    let rest = value
-    for (; rest > 0x7f; rest >>>= 7) bytes[this.#at++] = (rest & 0x7f) | 0x80
-    bytes[this.#at++] = rest
+    this.#at = writeVarint(bytes, value, this.#at)
   }
 
   #cut(): void {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes Kafka batches, uncompressed, one after the other. `kafka-batch` has the grammar.
 import { assert } from '#base/assert'
+import { varintBytes, writeVarint } from '#base/varint'
 import { BATCH_AT, BATCH_ATTRIBUTE, KAFKA_HEADER_BYTES, KAFKA_MAGIC, NONE, seal, writeInt64 } from './kafka-batch.ts'
 
 export type Header = readonly [name: string, value: Buffer | string | null]
@@ -36,11 +37,11 @@ export class KafkaBatchWriter {
     this.#newestMs = Math.max(this.#newestMs, timeMs)
     const timeDelta = timeMs - this.#baseMs
     const offsetDelta = offset - this.#baseOffset
-    const length = 1 + varintSize(timeDelta) + varintSize(offsetDelta) + spanSize(key) + spanSize(value) + headers.length
-    const bytes = this.#room(varintSize(length) + length)
-    let at = writeVarint(bytes, length, this.#at)
+    const length = 1 + signedSize(timeDelta) + signedSize(offsetDelta) + spanSize(key) + spanSize(value) + headers.length
+    const bytes = this.#room(signedSize(length) + length)
+    let at = writeSigned(bytes, length, this.#at)
     bytes[at++] = 0
-    at = writeVarint(bytes, offsetDelta, writeVarint(bytes, timeDelta, at))
+    at = writeSigned(bytes, offsetDelta, writeSigned(bytes, timeDelta, at))
     at = writeSpan(bytes, value, writeSpan(bytes, key, at))
     bytes.set(headers, at)
     this.#at = at + headers.length
@@ -81,34 +82,24 @@ export class KafkaBatchWriter {
 /** The headers of a record with their count. Records with equal headers can share the result. */
 export function encodeHeaders(headers: readonly Header[]): Buffer {
   const spans = headers.flat().map((part) => (typeof part === 'string' ? Buffer.from(part) : part))
-  const bytes = Buffer.allocUnsafe(spans.reduce((sum, span) => sum + spanSize(span), varintSize(headers.length)))
-  let at = writeVarint(bytes, headers.length, 0)
+  const bytes = Buffer.allocUnsafe(spans.reduce((sum, span) => sum + spanSize(span), signedSize(headers.length)))
+  let at = writeSigned(bytes, headers.length, 0)
   for (const span of spans) at = writeSpan(bytes, span, at)
   return bytes
 }
 
 const zigzagOf = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
 
-function varintSize(value: number): number {
-  let size = 1
-  for (let rest = zigzagOf(value); rest > 0x7f; rest = Math.floor(rest / 128)) size++
-  return size
-}
+const signedSize = (value: number): number => varintBytes(zigzagOf(value))
 
 /** Returns where it ends. */
-function writeVarint(bytes: Buffer, value: number, start: number): number {
-  let at = start
-  let rest = zigzagOf(value)
-  for (; rest > 0x7f; rest = Math.floor(rest / 128)) bytes[at++] = (rest & 0x7f) | 0x80
-  bytes[at] = rest
-  return at + 1
-}
+const writeSigned = (bytes: Buffer, value: number, start: number): number => writeVarint(bytes, zigzagOf(value), start)
 
-const spanSize = (span: Buffer | null): number => (span === null ? 1 : varintSize(span.length) + span.length)
+const spanSize = (span: Buffer | null): number => (span === null ? 1 : signedSize(span.length) + span.length)
 
 function writeSpan(bytes: Buffer, span: Buffer | null, start: number): number {
-  if (span === null) return writeVarint(bytes, NONE, start)
-  const at = writeVarint(bytes, span.length, start)
+  if (span === null) return writeSigned(bytes, NONE, start)
+  const at = writeSigned(bytes, span.length, start)
   bytes.set(span, at)
   return at + span.length
 }
