@@ -11,7 +11,10 @@
 //   index  := (0 | key length | key | handle)* | restarts; before version 4 the length of the handle is before the key. All numbers are varints.
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
+import { Output } from '#base/compression/output'
+import { decodeSnappyBlock } from '#base/compression/snappy-block'
 import { crc32c } from '#base/crc32c'
+import { isPlatformError } from '#base/error'
 import { storeDamaged } from './rocksdb-error.ts'
 
 /** A start reads no more than this, newest tables first; later ones are read by compactions, which verify. Takes about 3 s from a fast disk. */
@@ -173,31 +176,15 @@ class VarintReader {
   }
 }
 
-/** Snappy's raw format. The input has passed its checksum, so it is what RocksDB wrote. */
+/** Undefined when it is not snappy as it is known here. The input has passed its checksum, so it is what RocksDB wrote. */
 function decompress(input: Buffer): Buffer | undefined {
-  const reader = new VarintReader(input, 0, input.length)
-  const output = Buffer.alloc(reader.number() ?? 0)
-  let to = 0
-  for (let at = reader.at; at < input.length; ) {
-    const tag = input[at++]!
-    if ((tag & 3) === 0) {
-      let length = tag >>> 2
-      if (length >= 60) {
-        const bytes = length - 59
-        length = input.readUIntLE(at, bytes)
-        at += bytes
-      }
-      to += input.copy(output, to, at, at + length + 1)
-      at += length + 1
-      continue
-    }
-    const near = (tag & 3) === 1
-    const bytes = near ? 1 : (tag & 3) === 2 ? 2 : 4
-    const back = input.readUIntLE(at, bytes) + (near ? (tag >>> 5) << 8 : 0)
-    at += bytes
-    const length = near ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1
-    // A copy may overlap what it writes.
-    for (let copied = 0; copied < length; copied++, to++) output[to] = output[to - back]!
+  const size = new VarintReader(input, 0, input.length).number() ?? 0
+  const output = new Output(size, size)
+  try {
+    decodeSnappyBlock(input, 0, input.length, output)
+    return output.finish()
+  } catch (error) {
+    if (isPlatformError(error)) return undefined
+    throw error
   }
-  return to === output.length ? output : undefined
 }

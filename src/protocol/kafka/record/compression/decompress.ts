@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The codecs of Kafka's batches. Consumers get a batch as its producer has compressed it, unless compaction has taken records out of it.
+
+import { Output, undecodable } from '#base/compression/output'
 import type { Compression } from '#base/port/compression'
 import { decodeLz4 } from './lz4.ts'
-import { Output, undecodable } from './output.ts'
 import { decodeSnappy } from './snappy.ts'
 import { decodeZstd } from './zstd.ts'
 

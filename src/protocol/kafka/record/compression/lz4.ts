@@ -4,7 +4,7 @@
 //   frame    := magic u32 | flags u8 | block size u8 | [content size u64] | header checksum u8 | block* | zero u32 | [checksum u32]
 //   block    := length u32, whose highest bit says that it is not compressed | sequence* | [checksum u32]
 //   sequence := token u8 | more literal length | literals | distance u16 | more repeated length          the last one ends after its literals
-import { type Output, requireBytes, undecodable } from './output.ts'
+import { type Output, requireBytes, undecodable } from '#base/compression/output'
 
 const MAGIC = 0x184d2204
 const FLAG = { versionMask: 0xc0, version: 0x40, blockChecksum: 0x10, contentSize: 0x08, contentChecksum: 0x04, dictionary: 0x01 } as const

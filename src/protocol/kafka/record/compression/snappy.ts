@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decompresses snappy: one raw block, as librdkafka writes it, or the blocks of the xerial framing, as Java's and Python's clients do.
 //
-//   xerial  := 0x82 "SNAPPY" 0x00 | version i32 | compatible version i32 | (length u32 big-endian, block)*
-//   block   := content length varint | element*
-//   element := tag u8, whose low two bits say: 0 literal | 1, 2, 3 repetition with a distance of 11, 16, 32 bits, little-endian
-import { type Output, requireBytes, undecodable } from './output.ts'
+//   xerial := 0x82 "SNAPPY" 0x00 | version i32 | compatible version i32 | (length u32 big-endian, block)*
+import { type Output, requireBytes } from '#base/compression/output'
+import { decodeSnappyBlock } from '#base/compression/snappy-block'
 
 const XERIAL_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1')
 const XERIAL_HEADER_BYTES = 16
-/** The tag of a longer literal says how many bytes its length has. */
-const LITERAL_IN_TAG_MAX = 60
 
 /** Throws invalid and tooLarge. */
 export function decodeSnappy(input: Buffer, output: Output): void {
   if (!hasXerialHeader(input, 0)) {
-    decodeBlock(input, 0, input.length, output)
+    decodeSnappyBlock(input, 0, input.length, output)
     return
   }
   for (let at = 0; at < input.length; ) {
@@ -26,43 +23,10 @@ export function decodeSnappy(input: Buffer, output: Output): void {
     requireBytes(at, 4, input.length)
     const length = input.readUInt32BE(at)
     requireBytes(at + 4, length, input.length)
-    decodeBlock(input, at + 4, at + 4 + length, output)
+    decodeSnappyBlock(input, at + 4, at + 4 + length, output)
     at += 4 + length
   }
 }
 
 const hasXerialHeader = (input: Buffer, at: number): boolean =>
   at + XERIAL_HEADER_BYTES <= input.length && XERIAL_MAGIC.compare(input, at, at + XERIAL_MAGIC.length) === 0
-
-function decodeBlock(input: Buffer, start: number, end: number, output: Output): void {
-  let at = start
-  let expectedSize = output.size
-  for (let factor = 1, byte = 0x80; byte >= 0x80; factor *= 128) {
-    requireBytes(at, 1, Math.min(end, start + 5))
-    byte = input[at++] as number
-    expectedSize += (byte & 0x7f) * factor
-  }
-  while (at < end) {
-    const tag = input[at++] as number
-    const kind = tag & 3
-    let length = (tag >>> 2) + 1
-    if (kind === 0) {
-      if (length > LITERAL_IN_TAG_MAX) {
-        const lengthBytes = length - LITERAL_IN_TAG_MAX
-        requireBytes(at, lengthBytes, end)
-        length = input.readUIntLE(at, lengthBytes) + 1
-        at += lengthBytes
-      }
-      requireBytes(at, length, end)
-      output.literal(input, at, length)
-      at += length
-      continue
-    }
-    const distanceBytes = kind === 3 ? 4 : kind
-    requireBytes(at, distanceBytes, end)
-    if (kind === 1) output.repeat(((tag >>> 5) << 8) | (input[at] as number), ((tag >>> 2) & 7) + 4)
-    else output.repeat(kind === 2 ? input.readUInt16LE(at) : input.readUInt32LE(at), length)
-    at += distanceBytes
-  }
-  if (output.size !== expectedSize) throw undecodable('a snappy block has not the length that it announces')
-}

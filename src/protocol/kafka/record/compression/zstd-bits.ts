@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The two orders in which Zstandard packs bits (RFC 8878 section 4.1).
-import { undecodable } from './output.ts'
+import { undecodable } from '#base/compression/output'
 
 /** Bits that one look at four bytes gives for certain. */
 const PEEKED_BITS_MAX = 24

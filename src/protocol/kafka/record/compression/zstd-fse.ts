@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tables of finite state entropy (RFC 8878 section 4.1): a state stands for a symbol, and says how the next state is read.
-import { requireBytes, undecodable } from './output.ts'
+import { requireBytes, undecodable } from '#base/compression/output'
 import { type BackwardBits, bitsAt, highestBit } from './zstd-bits.ts'
 
 /** A symbol that is rarer than one state in the table, and gets one. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The literals of a Zstandard block (RFC 8878 sections 3.1.1.3.1 and 4.2): as they are, one byte repeated, or in a Huffman code.
-import { requireBytes, undecodable } from './output.ts'
+import { requireBytes, undecodable } from '#base/compression/output'
 import { BackwardBits, bitsAt, highestBit } from './zstd-bits.ts'
 import { readFseTable } from './zstd-fse.ts'
 

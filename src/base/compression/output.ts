@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where snappy, LZ4 and Zstandard write what they decompress: bytes of the input, and repetitions of earlier output. It grows with what is written, never with what the input announces.
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import { PlatformError } from '../error.ts'
+import { ERROR_CODES } from '../error-code.ts'
 
 /** Shorter runs are copied faster byte by byte than by a call into native code. */
 const LOOPED_BYTES_MAX = 32
