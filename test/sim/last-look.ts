@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The end of a run with MQTT clients: once all is healed, all that is owed must arrive, and what is kept must be what was published.
+import { must } from '#base/assert'
 import type { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { HistoryReader } from './history-reader.ts'
 import type { SimNetwork } from './network.ts'
@@ -49,10 +50,13 @@ export class LastLook {
     await this.#world.runFor(Math.max(0, this.#oracle.lastDueMs - this.#world.nowMs) + AFTERMATH_MS)
   }
 
-  async checkRetained(port: number): Promise<void> {
-    const reader = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), port, 't/#')
-    await this.#readAll(reader)
-    this.#oracle.retained.check(reader.values, reader.connectingSinceMs, this.#world.nowMs)
+  /** The retained values and the history. Both are read at once, since each reader waits for long to see that nothing more comes. */
+  async checkKept(retainedPort: number, historyPort: number): Promise<void> {
+    const retained = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), retainedPort, 't/#')
+    await this.checkHistory(historyPort)
+    await this.#readAll(retained)
+    const readAtMs = must(retained.quietSinceMs(), 'a reader that is done has subscribed') + READING_QUIET_MS
+    this.#oracle.retained.check(retained.values, retained.connectingSinceMs, readAtMs)
   }
 
   /** What is stored, whole, and once more from a place in it. */

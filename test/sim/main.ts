@@ -95,6 +95,8 @@ async function main(): Promise<number> {
     )
     return 2
   }
+  // Nodes make many errors that they handle themselves, and no stack is shown.
+  if (given.brief) Error.stackTraceLimit = 0
   if (given.topologies) return runTopologies(given)
   if (given.cluster) return runClusters(given)
   if (given.brokers) return runBrokerClusters(given)

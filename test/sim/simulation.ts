@@ -82,8 +82,7 @@ export class Simulation {
     await this.#heal()
     const end = new LastLook(world, this.#network, this.#oracle, this.#crowd)
     await end.keepPromises()
-    await end.checkRetained(MQTT_PORT)
-    await end.checkHistory(MQTT_PORT)
+    await end.checkKept(MQTT_PORT, MQTT_PORT)
     await this.#stop()
     return {
       hash: this.hash(),

@@ -107,8 +107,8 @@ export class BrokerSimulation {
     const end = new LastLook(world, this.#network, this.#oracle, this.#crowd)
     await end.keepPromises()
     const reader = world.random.stream('reader')
-    await end.checkRetained(portOf(reader.pick(this.#cluster.servers()).id))
-    await end.checkHistory(portOf(reader.pick(this.#cluster.servers()).id))
+    const anyPort = (): number => portOf(reader.pick(this.#cluster.servers()).id)
+    await end.checkKept(anyPort(), anyPort())
     const replicas = this.#cluster
       .nodes()
       .flatMap(({ id, program }) => (program === undefined ? [] : [{ node: id, engine: program.engine }]))
