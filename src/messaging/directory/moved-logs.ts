@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logs in which somebody has got further than its saved cursors say. A save costs what has moved, however many logs there are.
+import { LazyMap } from '#base/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
 export class MovedLogs {
   /** With the number of the last move in each. */
-  readonly #moves = new Map<LogId, number>()
+  readonly #moves = new LazyMap<LogId, number>()
   #count = 0
   /** Number of the move that concerned all logs, those too that are not known here; 0 for none. */
   #all = 0

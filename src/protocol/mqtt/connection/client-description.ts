@@ -8,7 +8,10 @@ import type { Arrival } from './listed-client.ts'
 export const arrivalOf = ({ version, cleanStart }: ConnectPacket, rest: Omit<Arrival, 'protocolVersion' | 'cleanStart'>): Arrival => ({
   protocolVersion: version,
   cleanStart,
-  ...rest,
+  remote: rest.remote,
+  listener: rest.listener,
+  connectedMs: rest.connectedMs,
+  keepAliveSeconds: rest.keepAliveSeconds,
 })
 
 export function tellConnected(

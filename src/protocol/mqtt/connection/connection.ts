@@ -224,20 +224,15 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
       return
     }
     const retained = this.#context.publisher.retainedWrites.settled()
-    const change = () => handleSubscribe(session, packet, this.#answerSubscribe, retained)
+    const change = () => handleSubscribe(session, packet, this.#out, retained)
     if (!session.enqueue(change)) this.disconnect(REASON.quotaExceeded)
   }
 
   onUnsubscribe(packet: UnsubscribePacket): void {
     const session = this.#session
     if (session === undefined) this.#tooEarly()
-    else if (!session.enqueue(() => handleUnsubscribe(session, packet, this.#answerUnsubscribe))) this.disconnect(REASON.quotaExceeded)
+    else if (!session.enqueue(() => handleUnsubscribe(session, packet, this.#out))) this.disconnect(REASON.quotaExceeded)
   }
-
-  readonly #answerSubscribe = (packetId: number, reasonCodes: readonly number[], reasonString?: string): void =>
-    this.#out.sendSuback(packetId, reasonCodes, reasonString)
-
-  readonly #answerUnsubscribe = (packetId: number, reasonCodes: readonly number[]): void => this.#out.sendUnsuback(packetId, reasonCodes)
 
   onPingreq(): void {
     if (this.#session === undefined) this.#tooEarly()
@@ -413,10 +408,10 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     if (this.#ended) return
     const granted = grantedKeepAlive(packet, config.keepAliveMax)
     this.#liveness.begin(granted)
-    this.#expiry = new LoginExpiry(clock, this.#context.deadlines, session.access, () => this.review())
+    const expiresAtMs = session.access.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
+    if (Number.isFinite(expiresAtMs)) this.#expiry = new LoginExpiry(clock, this.#context.deadlines, expiresAtMs, () => this.review())
     const arrived = { remote: this.#channel.remote, listener: this.#listener, connectedMs: clock.realtime(), keepAliveSeconds: granted }
-    const expel = (): void => this.disconnect(REASON.administrativeAction)
-    this.#listed = new ListedClient(session, arrivalOf(packet, arrived), this.#out, this.#intake, expel)
+    this.#listed = new ListedClient(session, arrivalOf(packet, arrived), this.#out, this.#intake)
     clients.add(this.#listed)
     metrics.connectionsAccepted.add(1)
     tellConnected(session, this.#channel.remote, packet, present)

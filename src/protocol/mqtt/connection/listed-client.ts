@@ -3,6 +3,7 @@
 import { type ClientConnection, type ClientWindow, TrafficRate } from '#broker'
 import type { ClientTraffic, ConnectedClient } from '#contract/client/client-directory'
 import type { Subscription } from '#contract/record/session'
+import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /** Known when the client has connected, and the same from then on. */
@@ -25,16 +26,13 @@ export class ListedClient implements ClientConnection {
   readonly #arrival: Arrival
   readonly #sent: Way
   readonly #received: Way
-  /** Tells the client that an operator has ended the connection. */
-  readonly #end: () => void
   readonly #rate: TrafficRate
 
-  constructor(session: SessionCore, arrival: Arrival, sent: Way, received: Way, end: () => void) {
+  constructor(session: SessionCore, arrival: Arrival, sent: Way, received: Way) {
     this.#session = session
     this.#arrival = arrival
     this.#sent = sent
     this.#received = received
-    this.#end = end
     this.#rate = new TrafficRate(this.#now())
   }
 
@@ -75,7 +73,7 @@ export class ListedClient implements ClientConnection {
   }
 
   async expel(): Promise<void> {
-    this.#end()
+    this.#session.link.refuse(REASON.administrativeAction)
     await this.#session.close(true)
   }
 

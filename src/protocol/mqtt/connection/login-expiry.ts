@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A client that came in with a token is looked at again when that expires.
 import type { Clock } from '#base/port/clock'
-import type { Access, DeadlineWheel, Expiring } from '#broker'
+import type { DeadlineWheel, Expiring } from '#broker'
 
 export class LoginExpiry implements Expiring {
   readonly #clock: Clock
@@ -11,12 +11,12 @@ export class LoginExpiry implements Expiring {
   #isOver = false
 
   /** `review` calls `end` when the client has to go. */
-  constructor(clock: Clock, deadlines: DeadlineWheel, { account }: Access, review: () => void) {
+  constructor(clock: Clock, deadlines: DeadlineWheel, expiresAtMs: number, review: () => void) {
     this.#clock = clock
     this.#deadlines = deadlines
-    this.#expiresAtMs = account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
+    this.#expiresAtMs = expiresAtMs
     this.#review = review
-    if (this.#expiresAtMs !== Number.POSITIVE_INFINITY) deadlines.add(this)
+    deadlines.add(this)
   }
 
   /** The clock by which tokens expire may be set. */
@@ -31,6 +31,6 @@ export class LoginExpiry implements Expiring {
 
   end(): void {
     this.#isOver = true
-    if (this.#expiresAtMs !== Number.POSITIVE_INFINITY) this.#deadlines.remove(this)
+    this.#deadlines.remove(this)
   }
 }

@@ -3,15 +3,20 @@
 
 /** SUBSCRIBE and UNSUBSCRIBE packets that may wait for those before them. */
 const CHANGES_MAX = 1_000
+const NO_CHANGE = Promise.resolve()
+
+interface Failing {
+  failed(error: unknown): void
+}
 
 export class ChangeQueue {
-  readonly #failed: (error: unknown) => void
+  readonly #session: Failing
   #waiting = 0
-  #last: Promise<void> = Promise.resolve()
+  #last: Promise<void> = NO_CHANGE
   #closed = false
 
-  constructor(failed: (error: unknown) => void) {
-    this.#failed = failed
+  constructor(session: Failing) {
+    this.#session = session
   }
 
   /** False when too many wait. */
@@ -40,7 +45,7 @@ export class ChangeQueue {
     try {
       if (!this.#closed) await change()
     } catch (error) {
-      this.#failed(error)
+      this.#session.failed(error)
     } finally {
       this.#waiting--
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where the messages of a topic go, by the name under which a client publishes: a topic, or '$delayed/' with seconds and a topic. Found once for each
 // change of the name; clients repeat themselves.
+import type { LazyMap } from '#base/lazy-map'
 import type { PayloadGuard, Shard } from '#messaging'
 import { type PublishView, REASON } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'
@@ -27,7 +28,7 @@ export interface Destination {
 export interface Intake {
   last: Destination | undefined
   /** Topic aliases that the client has set [MQTT-3.3.2-7]. */
-  readonly aliases: Map<number, Destination>
+  readonly aliases: LazyMap<number, Destination>
 }
 
 /** Who publishes. */

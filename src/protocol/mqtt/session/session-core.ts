@@ -2,6 +2,7 @@
 // The state of one session while its client is connected, and the rules by which messages reach the client. What each packet of the
 // client does to it is in the file named after the packet.
 
+import { LazyMap } from '#base/lazy-map'
 import { type Access, DeliverySample } from '#broker'
 import type { ClaimSink } from '#contract/client/claims'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
@@ -59,7 +60,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   readonly access: Access
   readonly uid: number
   readonly epoch: number
-  readonly intake: Intake = { last: undefined, aliases: new Map() }
+  readonly intake: Intake = { last: undefined, aliases: new LazyMap() }
   readonly inbound = new InboundWindow()
   readonly releases = new InboundReleases()
   readonly outbound: OutboundWindow
@@ -72,9 +73,10 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   readonly sample: DeliverySample
   #record: Session
   readonly feeds: SessionFeeds
-  readonly #resends: SessionResends
+  /** Of a session that was there before this connection. */
+  #resends: SessionResends | undefined
   readonly held: HeldPackets
-  readonly #changes = new ChangeQueue((error) => this.failed(error))
+  readonly #changes = new ChangeQueue(this)
   #closing: Promise<void> | undefined
   #isClosed = false
 
@@ -89,14 +91,11 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.consumer = new Consumer(context.reads, this)
     this.sample = new DeliverySample(context.slowSubscriptions, record.clientId, context.clock.realtime())
     this.feeds = new SessionFeeds(context, this)
-    this.#resends = new SessionResends(this)
-    this.held = new HeldPackets(
-      context.clock,
-      () => context.saver.saveNow(this),
-      () => this.shared.confirm(),
-      (bytes) => link.sendBytes(bytes),
-      (error) => this.failed(error),
-    )
+    this.held = new HeldPackets(context.clock, this)
+  }
+
+  commit(): Promise<void> {
+    return this.context.saver.saveNow(this)
   }
 
   get clientId(): string {
@@ -165,7 +164,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
       this.#sendQos0(claim, batch, cursor)
       return true
     }
-    if (this.outbound.full || !this.link.roomy || this.#resends.pending) return false
+    if (this.outbound.full || !this.link.roomy || this.#resends?.pending === true) return false
     const packetId = this.outbound.push(log, cursor.position, qos as 1 | 2, group)
     if (!this.#send(claim, batch, cursor, qos, packetId, false)) this.finish(packetId)
     else if (claim.offsets !== true) this.sample.sent(packetId, qos, batch, cursor)
@@ -183,7 +182,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const { publisher, qos: stored } = value
     if (subscription.noLocal && publisher === this.uid) return true
     const qos = Math.min(subscription.qos, stored)
-    if (!this.link.roomy || (qos > 0 && (this.outbound.full || this.#resends.pending))) return false
+    if (!this.link.roomy || (qos > 0 && (this.outbound.full || this.#resends?.pending === true))) return false
     const packetId = qos === 0 ? 0 : this.outbound.push(value.log, value.position, qos as 1 | 2, 0, true)
     const identifiers = subscription.identifier === 0 ? NO_IDENTIFIERS : [subscription.identifier]
     const bytes = this.link.encodeRetained(value, qos, packetId, identifiers)
@@ -264,7 +263,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   /** A message is finished, or the socket has drained: goes on with whatever waited for room. */
   resume(): void {
     if (this.#closing !== undefined) return
-    if (this.#resends.pending) {
+    if (this.#resends?.pending === true) {
       void this.#resends.run()
       return
     }
@@ -367,6 +366,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
 
   /** Takes up the cursors of an earlier connection. What is in flight is sent again by `resume`, before anything else. */
   restore(cursors: readonly Cursor[], concerned: ConcernedLogs): void {
+    this.#resends = new SessionResends(this)
     this.#resends.restore(cursors)
     this.cursors.restore(cursors, this.subscriptions.values(), concerned)
   }
@@ -435,7 +435,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const owed = this.feeds.close()
     this.consumer.close()
     context.fanOut.leave(this)
-    this.#resends.close()
+    this.#resends?.close()
     this.held.drop()
     this.#changes.close()
     for (const filter of this.subscriptions.keys()) {

@@ -17,7 +17,7 @@ interface Matching {
 /** Topics of which that is remembered: those of a page of records and some more. */
 const TOPICS_MAX = 1024
 
-export class SessionSubscriptions extends Map<string, Subscription> {
+export class SessionSubscriptions extends LazyMap<string, Subscription> {
   readonly #subscriber: Subscriber
   readonly #matching = new LazyMap<string, Matching>()
 
@@ -26,9 +26,9 @@ export class SessionSubscriptions extends Map<string, Subscription> {
     this.#subscriber = subscriber
   }
 
-  override set(filter: string, subscription: Subscription): this {
+  override set(filter: string, subscription: Subscription): void {
     this.#matching.clear()
-    return super.set(filter, subscription)
+    super.set(filter, subscription)
   }
 
   override delete(filter: string): boolean {

@@ -20,7 +20,10 @@ import { isNodeFull, requestsOf } from './subscription-limits.ts'
 import { type NamedRequest, nameFilter } from './subscription-name.ts'
 
 /** Answers with one reason code for each filter, in their order; `reasonString` says why, for people. */
-type Answer = (packetId: number, reasonCodes: readonly number[], reasonString?: string) => void
+interface Answers {
+  sendSuback(packetId: number, reasonCodes: readonly number[], reasonString?: string): void
+  sendUnsuback(packetId: number, reasonCodes: readonly number[]): void
+}
 
 interface Granted {
   readonly request: SubscriptionRequest
@@ -45,14 +48,14 @@ export interface Prepared {
 export async function handleSubscribe(
   session: SessionCore,
   packet: SubscribePacket,
-  answer: Answer,
+  answers: Answers,
   retained?: Promise<void>,
 ): Promise<void> {
   const requests = requestsOf(session, packet)
   const asked = readReplay(packet)
   if (asked.kind === 'malformed') {
     const refused = packet.filters.map(() => REASON.implementationSpecificError)
-    answer(packet.packetId, refused, asked.reason)
+    answers.sendSuback(packet.packetId, refused, asked.reason)
     return
   }
   if (retained !== undefined) await retained
@@ -69,7 +72,7 @@ export async function handleSubscribe(
   const replays = prepared.granted.some(({ subscription }) => subscription.replay === true)
   if (session.persistent && replays) await session.context.saver.saveNow(session)
   if (session.closed) return
-  answer(packet.packetId, prepared.reasonCodes)
+  answers.sendSuback(packet.packetId, prepared.reasonCodes)
   tellSubscribed(session, prepared.granted)
   session.replays.resume()
   for (const feed of feeds) {
@@ -254,7 +257,7 @@ function passOver(
 const endsOf = ({ store }: BrokerContext, logs: readonly LogId[]): Subscription['since'] =>
   logs.map((log) => ({ log, position: store.extent(log).end }))
 
-export async function handleUnsubscribe(session: SessionCore, packet: UnsubscribePacket, answer: Answer): Promise<void> {
+export async function handleUnsubscribe(session: SessionCore, packet: UnsubscribePacket, answers: Answers): Promise<void> {
   const { context } = session
   const filters = packet.filters.map((name) => nameFilter(session, name)?.filter)
   const ending = filters.flatMap((filter) =>
@@ -277,7 +280,7 @@ export async function handleUnsubscribe(session: SessionCore, packet: Unsubscrib
     if (filter === undefined) return REASON.noSubscriptionExisted
     return session.replays.stop(filter) || remove(session, filter) ? REASON.success : REASON.noSubscriptionExisted
   })
-  answer(packet.packetId, reasonCodes)
+  answers.sendUnsuback(packet.packetId, reasonCodes)
   tellUnsubscribed(session, filters, reasonCodes)
 }
 

@@ -5,12 +5,19 @@ import type { Clock } from '#base/port/clock'
 /** Whoever was held up for so long may have been taken for dead, and others may do its work. */
 const HELD_UP_MS = 1_000
 
+/** The session whose packets are held. */
+interface HeldOwner {
+  /** Saves the state as it is when it is called; one call at a time. */
+  commit(): Promise<void>
+  /** `confirm` is called when a commit took very long: it withdraws what is not to leave any more. */
+  readonly shared: { confirm(): Promise<void> }
+  readonly link: { sendBytes(bytes: Buffer): void }
+  failed(error: unknown): void
+}
+
 export class HeldPackets {
   readonly #clock: Clock
-  readonly #commit: () => Promise<void>
-  readonly #confirm: () => Promise<void>
-  readonly #send: (bytes: Buffer) => void
-  readonly #failed: (error: unknown) => void
+  readonly #session: HeldOwner
   #held: Buffer[] = []
   /** Parallel to them: packet ids of messages, 0 for all else. */
   #packetIds: number[] = []
@@ -23,21 +30,9 @@ export class HeldPackets {
   #needsCommit = false
   #dropped = false
 
-  /**
-   * `commit` saves the state as it is when it is called; one call at a time. `confirm` is called when that took very long: it withdraws what is not to leave any more.
-   */
-  constructor(
-    clock: Clock,
-    commit: () => Promise<void>,
-    confirm: () => Promise<void>,
-    send: (bytes: Buffer) => void,
-    failed: (error: unknown) => void,
-  ) {
+  constructor(clock: Clock, session: HeldOwner) {
     this.#clock = clock
-    this.#commit = commit
-    this.#confirm = confirm
-    this.#send = send
-    this.#failed = failed
+    this.#session = session
   }
 
   /** Something is waiting: what must not overtake it has to wait too. */
@@ -104,14 +99,14 @@ export class HeldPackets {
         if (this.#needsCommit) {
           this.#needsCommit = false
           const beganMs = this.#clock.monotonic()
-          await this.#commit()
-          if (this.#clock.monotonic() - beganMs >= HELD_UP_MS) await this.#confirm()
+          await this.#session.commit()
+          if (this.#clock.monotonic() - beganMs >= HELD_UP_MS) await this.#session.shared.confirm()
         }
         if (this.#dropped) return
-        for (const bytes of this.#leaving) if (bytes !== undefined) this.#send(bytes)
+        for (const bytes of this.#leaving) if (bytes !== undefined) this.#session.link.sendBytes(bytes)
       }
     } catch (error) {
-      this.#failed(error)
+      this.#session.failed(error)
     } finally {
       this.#leaving = []
       this.#leavingIds = []

@@ -11,16 +11,17 @@ function bench(onConfirm = (): void => undefined) {
   const clock = { monotonic: () => nowMs, endOfTurn: (fire: () => void) => setImmediate(fire) } as unknown as Clock
   const sent: string[] = []
   const confirmed: number[] = []
-  const packets = new HeldPackets(
-    clock,
-    () => new Promise((resolve) => ends.push(resolve)),
-    async () => {
-      confirmed.push(nowMs)
-      onConfirm()
+  const packets = new HeldPackets(clock, {
+    commit: () => new Promise((resolve) => ends.push(resolve)),
+    shared: {
+      confirm: async () => {
+        confirmed.push(nowMs)
+        onConfirm()
+      },
     },
-    (bytes) => void sent.push(bytes.toString()),
-    (error) => assert.fail(String(error)),
-  )
+    link: { sendBytes: (bytes) => void sent.push(bytes.toString()) },
+    failed: (error) => assert.fail(String(error)),
+  })
   const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)))
   const commit = async (afterMs: number): Promise<void> => {
     nowMs += afterMs
