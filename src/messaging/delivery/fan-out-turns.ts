@@ -28,10 +28,10 @@ interface Place {
   position: Position
 }
 
-/** Time for one turn. */
-const TURN_MS = 5
+/** A turn is as long as the others have just taken, within these bounds. It is short while they do little, because a CONNECT needs about ten turns of the loop. */
+const TURN_MS = { min: 1, max: 5 } as const
 /** Subscribers that stand at the same place are served together: a record is read once for all of them, and their output is written together. */
-const SERVED_TOGETHER = 32
+const SERVED_TOGETHER = 8
 /** They get so much, and the rest of a batch, before it is the turn of the next ones: enough for writes that are worth their system call. */
 const RECORDS_EACH = 512
 const BYTES_EACH = 256 * 1024
@@ -55,6 +55,7 @@ export class FanOutTurns {
   readonly #feeders = new Set<number>()
   readonly #feederCursor = new RecordCursor()
   #scheduled = false
+  #waitsSinceMs = 0
 
   constructor(clock: Clock, widthMax: () => number, flush: () => void, waitingBytesMax = WAITING_BYTES_MAX) {
     this.#clock = clock
@@ -105,6 +106,11 @@ export class FanOutTurns {
     if (this.waitingBytes > this.#waitingBytesMax) this.#noteFeeders(batch, routes)
     if (this.#scheduled) return
     this.#scheduled = true
+    this.#awaitTurn()
+  }
+
+  #awaitTurn(): void {
+    this.#waitsSinceMs = this.#clock.monotonic()
     this.#clock.endOfTurn(this.#turn)
   }
 
@@ -143,7 +149,8 @@ export class FanOutTurns {
   }
 
   readonly #turn = (): void => {
-    const untilMs = this.#clock.monotonic() + TURN_MS
+    const nowMs = this.#clock.monotonic()
+    const untilMs = nowMs + Math.min(Math.max(nowMs - this.#waitsSinceMs, TURN_MS.min), TURN_MS.max)
     const { widthMax } = this
     for (let left = widthMax; left > 0 && this.#places.size > 0; ) {
       const { place, subscribers } = this.#first(Math.min(left, SERVED_TOGETHER))
@@ -156,7 +163,7 @@ export class FanOutTurns {
       if (this.#clock.monotonic() >= untilMs) break
     }
     this.#scheduled = this.#places.size > 0
-    if (this.#scheduled) this.#clock.endOfTurn(this.#turn)
+    if (this.#scheduled) this.#awaitTurn()
     else {
       this.#last = undefined
       this.#lastOrders.clear()

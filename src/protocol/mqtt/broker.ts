@@ -37,7 +37,7 @@ import { Delivery, type OutgoingMessage, type PublishOwner, type ShardStore, typ
 import { decodeMessageProperties, encodeMessageProperties, REASON } from './codec/index.ts'
 import { type BrokerAnswers, composeBroker, type OwnedContext, settingsOf } from './compose.ts'
 import type { ClusterParts } from './compose-cluster.ts'
-import { Connection } from './connection/connection.ts'
+import { Connection, type Entrance } from './connection/connection.ts'
 import { TENANT } from './context.ts'
 import type { ClusterSide } from './presence/membership.ts'
 import { tellClaims } from './session/session-claims.ts'
@@ -50,7 +50,7 @@ export class Broker implements Component {
   readonly #operation: Operation
   readonly #listeners: ListenerSet
   readonly #acceptor: Acceptor
-  readonly #traffic: ReadonlyMap<ListenerSettings, ListenerTraffic>
+  readonly #entrances: ReadonlyMap<ListenerSettings, Entrance>
   readonly #connections = new Set<Connection>()
   readonly #hashing: Pick<Ports, 'hashing' | 'random'>
   readonly #managed: ManagedSecurity
@@ -102,7 +102,7 @@ export class Broker implements Component {
         listener,
         createListenerMetrics(ports.metrics, listener.name, () => (this.#isFront ? 0 : this.#acceptor.connectionsOf(listener))),
       )
-    this.#traffic = new Map(listeners.map((listener) => [listener, trafficOf(listener)]))
+    this.#entrances = new Map(listeners.map((listener) => [listener, this.#entranceOf(listener, trafficOf(listener))]))
     this.#listeners = new ListenerSet({ ...ports, logger }, listeners, config.mqtt.maxPacketSize, ({ admission }) =>
       context.security.needsPassword(admission),
     )
@@ -247,18 +247,17 @@ export class Broker implements Component {
     return { onData: ignore, onDrain: ignore, onEnd: ignore, onClose: () => this.#acceptor.released(channel, listener) }
   }
 
+  #entranceOf(listener: ListenerSettings, traffic: ListenerTraffic): Entrance {
+    const gone = (connection: Connection, channel: Channel): void => {
+      this.#acceptor.released(channel, listener)
+      // Until its session is closed, the node that stops has to wait for it.
+      void connection.shutDown().then(() => this.#connections.delete(connection))
+    }
+    return { listener: listener.name, admission: listener.admission, traffic, gone }
+  }
+
   #accept(channel: Channel, listener: ListenerSettings): Connection {
-    const traffic = must(this.#traffic.get(listener), 'every listener has its traffic counted')
-    const connection = new Connection(
-      this.#context,
-      channel,
-      { listener: listener.name, admission: listener.admission, traffic },
-      (closed) => {
-        this.#acceptor.released(channel, listener)
-        // Until its session is closed, the node that stops has to wait for it.
-        void closed.shutDown().then(() => this.#connections.delete(closed))
-      },
-    )
+    const connection = new Connection(this.#context, channel, must(this.#entrances.get(listener), 'every listener has an entrance'))
     this.#connections.add(connection)
     return connection
   }

@@ -54,6 +54,8 @@ export interface Entrance {
   readonly listener: string
   readonly admission: ListenerAdmission
   readonly traffic: ListenerTraffic
+  /** The connection has ended, and its channel is closed. */
+  gone(connection: Connection, channel: Channel): void
 }
 
 export class Connection implements ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
@@ -62,9 +64,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   readonly #reader: PacketReader
   readonly #out: Outgoing
   readonly #intake: IntakeLimits
-  readonly #admission: ListenerAdmission
-  readonly #listener: string
-  readonly #gone: (connection: Connection) => void
+  readonly #entrance: Entrance
   #session: SessionCore | undefined
   /** Once it is accepted. */
   #listed: ListedClient | undefined
@@ -86,12 +86,10 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   /** The client id for which it waits behind other connections of the client. */
   #waitsFor: string | undefined
 
-  constructor(context: BrokerContext, channel: Channel, entrance: Entrance, gone: (connection: Connection) => void) {
+  constructor(context: BrokerContext, channel: Channel, entrance: Entrance) {
     this.#context = context
     this.#channel = channel
-    this.#admission = entrance.admission
-    this.#listener = entrance.listener
-    this.#gone = gone
+    this.#entrance = entrance
     this.#reader = new PacketReader(this, context.readerLimits, context.propertyCursor)
     this.#out = new Outgoing(context, channel, entrance.traffic, this)
     this.#intake = new IntakeLimits(context, channel, entrance.traffic, this)
@@ -133,7 +131,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   onClose(_error: Error | undefined): void {
     this.#closed = true
     this.#out.discard()
-    if (this.#ended) this.#gone(this)
+    if (this.#ended) this.#entrance.gone(this, this.#channel)
     else this.onEnd()
   }
 
@@ -392,7 +390,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   /** Who the client is; undefined when it is not let in, or has left. */
   async #admit(packet: ConnectPacket, clientId: string): Promise<Extract<Admission, { kind: 'admitted' }> | undefined> {
-    const authentication = new Authentication(this.#context, this, this.#channel, this.#admission)
+    const authentication = new Authentication(this.#context, this, this.#channel, this.#entrance.admission)
     this.#authentication = authentication
     const admission = await authentication.admit(packet, clientId)
     const reasonCode = admission.kind === 'refused' ? admission.reasonCode : refuseKnown(this.#context, packet, admission.access)
@@ -410,7 +408,12 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     this.#liveness.begin(granted)
     const expiresAtMs = session.access.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
     if (Number.isFinite(expiresAtMs)) this.#expiry = new LoginExpiry(clock, this.#context.deadlines, expiresAtMs, () => this.review())
-    const arrived = { remote: this.#channel.remote, listener: this.#listener, connectedMs: clock.realtime(), keepAliveSeconds: granted }
+    const arrived = {
+      remote: this.#channel.remote,
+      listener: this.#entrance.listener,
+      connectedMs: clock.realtime(),
+      keepAliveSeconds: granted,
+    }
     this.#listed = new ListedClient(session, arrivalOf(packet, arrived), this.#out, this.#intake)
     clients.add(this.#listed)
     metrics.connectionsAccepted.add(1)
@@ -493,6 +496,6 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     if (this.#closed) this.#out.discard()
     else this.#out.finish()
     void this.#session?.close(!this.#withoutWill)
-    if (this.#closed) this.#gone(this)
+    if (this.#closed) this.#entrance.gone(this, this.#channel)
   }
 }

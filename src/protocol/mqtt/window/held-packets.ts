@@ -4,6 +4,7 @@ import type { Clock } from '#base/port/clock'
 
 /** Whoever was held up for so long may have been taken for dead, and others may do its work. */
 const HELD_UP_MS = 1_000
+const NO_IDS: readonly number[] = []
 
 /** The session whose packets are held. */
 interface HeldOwner {
@@ -23,7 +24,7 @@ export class HeldPackets {
   #packetIds: number[] = []
   /** The same of those whose state is being committed. */
   #leaving: (Buffer | undefined)[] = []
-  #leavingIds: readonly number[] = []
+  #leavingIds = NO_IDS
   #sizeBytes = 0
   #committing = false
   /** No commit has begun since one was asked for. */
@@ -109,7 +110,7 @@ export class HeldPackets {
       this.#session.failed(error)
     } finally {
       this.#leaving = []
-      this.#leavingIds = []
+      this.#leavingIds = NO_IDS
       this.#committing = false
     }
   }
