@@ -28,14 +28,20 @@ export function setUint32(into: Buffer, at: number, value: number): void {
 /** Writes a safe, non-negative integer as u64, big-endian. */
 export function writeUint64(into: Buffer, value: number, at: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, 'a u64 written from memory is a safe, non-negative integer')
-  into.writeUInt32BE(Math.floor(value / HIGH), at)
-  into.writeUInt32BE(value % HIGH, at + 4)
+  checkPlace(into, at)
+  setUint32(into, at, value / HIGH)
+  setUint32(into, at + 4, value)
 }
 
 /** Reads a u64, big-endian; NaN when it is beyond the safe integers, which no honest writer produces. */
 export function readUint64(from: Buffer, at: number): number {
-  const value = from.readUInt32BE(at) * HIGH + from.readUInt32BE(at + 4)
+  checkPlace(from, at)
+  const value = getUint32(from, at) * HIGH + getUint32(from, at + 4)
   return Number.isSafeInteger(value) ? value : Number.NaN
+}
+
+function checkPlace(bytes: Buffer, at: number): void {
+  if (!(at >= 0 && at + 8 <= bytes.length)) throw new RangeError(`a u64 at ${at} is outside of ${bytes.length} bytes`)
 }
 
 /** A key component of fixed width that sorts as the number does. */

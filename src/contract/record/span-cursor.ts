@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Steps over the records of a batch by spans: neighbouring records of one topic. Looks at nothing but length, topic and count of a record.
+import { getUint16, getUint32 } from '#base/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { BATCH_HEADER_BYTES, positionsAt, RECORD_HEADER_BYTES, type RecordBatch } from './record-batch.ts'
@@ -32,16 +33,16 @@ export class SpanCursor {
     const recordsEnd = this.#recordsEnd
     let at = this.end
     if (at >= recordsEnd) return false
-    const topic = bytes.readUInt16BE(at + TOPIC_AT)
+    const topic = getUint16(bytes, at + TOPIC_AT)
     let count = 0
     this.start = at
     do {
-      const length = bytes.readUInt32BE(at)
+      const length = getUint32(bytes, at)
       if (length < RECORD_HEADER_BYTES || at + length > recordsEnd)
         throw new PlatformError(ERROR_CODES.dataDamaged, 'record batch: a record runs past the end of its batch')
       count += positionsAt(bytes, at)
       at += length
-    } while (at < recordsEnd && bytes.readUInt16BE(at + TOPIC_AT) === topic)
+    } while (at < recordsEnd && getUint16(bytes, at + TOPIC_AT) === topic)
     this.end = at
     this.topic = topic
     this.recordCount = count
