@@ -111,7 +111,7 @@ export class DeliveryOracle implements ClientObserver {
     if (message.retain) this.retained.began(message, this.#now, this.#nowMs())
     for (const share of this.shares) share.began(message, true)
     if (message.payload === '') this.#removedTopics.add(message.topic)
-    else this.#track(message, this.#subscriptions.effectiveFor(message.topic, message.qos))
+    else this.#track(message, this.#subscriptions.effectiveFor(message.topic, message.qos), message.qos === 0)
   }
 
   publishRepeated(message: TestMessage): void {
@@ -160,13 +160,14 @@ export class DeliveryOracle implements ClientObserver {
   willSent(client: string, will: TestMessage, delaySeconds: number): void {
     for (const share of this.shares) share.began(will, false)
     this.#wills.sent(client, will, delaySeconds)
-    this.#track(will, [])
+    this.#track(will, [], true)
   }
 
   willArmed(will: TestMessage): void {
     const tracked = this.#messages.get(will.payload)
     if (tracked === undefined) return
     this.#wills.armed(will)
+    tracked.mayComeLate = false
     // The server may see the end of the connection, and publish the will, long before the client does.
     tracked.wanted = this.#subscriptions.effectiveFor(will.topic, will.qos)
   }
@@ -232,12 +233,15 @@ export class DeliveryOracle implements ClientObserver {
     return this.#lastDueMs
   }
 
-  #track(message: TestMessage, wanted: readonly SubscriptionLife[]): void {
+  /** `isSentOnce`: the next connection does not send it again. */
+  #track(message: TestMessage, wanted: readonly SubscriptionLife[], isSentOnce: boolean): void {
     if (this.#messages.has(message.payload)) throw new SimFailure(`the workload sent ${message.payload} twice as a new message`)
     const dueMs = message.delaySeconds === undefined ? undefined : this.#nowMs() + message.delaySeconds * 1000 - CLOCK_MS
     this.#noteDue(message)
-    const session = this.#sessionsOf(message.publisher)
-    this.#messages.set(message.payload, { message, session, mayComeLate: false, outcome: 'unknown', repeats: 0, wanted, dueMs })
+    const { publisher } = message
+    const span = isSentOnce ? `connection ${this.#connectionsOf(publisher)}` : `session ${this.#sessionsOf(publisher)}`
+    const mayComeLate = isSentOnce && this.#server.mayLag
+    this.#messages.set(message.payload, { message, span, mayComeLate, outcome: 'unknown', repeats: 0, wanted, dueMs })
   }
 
   /** Of QoS 1 the server may store a repetition too, which is due later. */

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether messages come in the order of their sending [MQTT-4.6.0-5]. A cluster has one exception (D-706): a message whose session ended before PUBACK or PUBREC may still be on its way
-// from one node while the next session publishes at another. It may come after messages of later sessions, but not after later ones of its own session.
+// Whether messages come in the order of their sending [MQTT-4.6.0-5]. A cluster has one exception (D-706): what a client has sent without an answer, and does not send again, may still be
+// on its way from one node while the client publishes at another.
+//
+//   a message whose session ended before PUBACK or PUBREC     may come after messages of later sessions
+//   a message of QoS 0, the will of a CONNECT without CONNACK  may come after messages of later connections
 import type { TestMessage } from '../client-observer.ts'
 
 export interface OrderedPublish {
   readonly message: TestMessage
-  /** Counts the sessions of its publisher. */
-  readonly session: number
+  /** Names the session or the connection of its publisher within which its order holds without exception. */
+  readonly span: string
   /** The exception holds for it. */
   readonly mayComeLate: boolean
 }
@@ -14,14 +17,14 @@ export interface OrderedPublish {
 export class FlowOrder {
   /** Highest sequence that came, by flow. */
   readonly #highest = new Map<string, number>()
-  /** Highest sequence that came, by session and flow. */
-  readonly #highestInSession = new Map<string, number>()
+  /** Highest sequence that came, by span and flow. */
+  readonly #highestInSpan = new Map<string, number>()
 
   /** `flow` names the messages that have an order among each other. Returns the sequence of a message that came before this one and must not have. */
-  note(flow: string, { message: { sequence }, session, mayComeLate }: OrderedPublish): number | undefined {
+  note(flow: string, { message: { sequence }, span, mayComeLate }: OrderedPublish): number | undefined {
     const ofAll = raise(this.#highest, flow, sequence)
-    const ofSession = raise(this.#highestInSession, `${session} ${flow}`, sequence)
-    const highest = mayComeLate ? ofSession : ofAll
+    const ofSpan = raise(this.#highestInSpan, `${span} ${flow}`, sequence)
+    const highest = mayComeLate ? ofSpan : ofAll
     return highest > sequence ? highest : undefined
   }
 }

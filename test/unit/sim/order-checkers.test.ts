@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checkers of order let a cluster store late what an ended session left without an answer, and nothing else.
+// The checkers of order let a cluster store late what a client has sent without an answer and does not send again, and nothing else.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { DeliveryOracle } from '../../sim/checker/delivery-oracle.ts'
@@ -76,6 +76,36 @@ for (const [name, check] of [
     ] as const)
       it(what, () => assert.throws(() => check(twoSessions(isCluster), sequences), failure))
   })
+
+/** Two connections of one session send 0 and 1, and 2, at QoS 0. */
+function twoConnections(isCluster: boolean): DeliveryOracle {
+  const oracle = new DeliveryOracle({ lives: 1, deaths: 0, mayLag: isCluster }, () => 0)
+  for (const sequences of [[0, 1], [2]]) {
+    oracle.connectSent('source')
+    for (const sequence of sequences) oracle.publishBegan({ ...messageOf(sequence), qos: 0 })
+  }
+  return oracle
+}
+
+it('only in a cluster may a message of QoS 0 come late, and only after those of a later connection', () => {
+  replay(twoConnections(true), [0, 2, 1])
+  assert.throws(() => replay(twoConnections(true), [1, 0]), /m0 .*after sequence 1/)
+  assert.throws(() => replay(twoConnections(false), [0, 2, 1]), /m1 .*after sequence 2/)
+})
+
+it('a will may come after that of a later connection only if its CONNECT had no answer', () => {
+  const check = (isAnswered: boolean): void => {
+    const oracle = new DeliveryOracle({ lives: 1, deaths: 0, mayLag: true }, () => 0)
+    for (const sequence of [0, 1]) {
+      oracle.connectSent('source')
+      oracle.willSent('source', messageOf(sequence), 0)
+      if (isAnswered || sequence === 1) oracle.willArmed(messageOf(sequence))
+    }
+    replay(oracle, [1, 0])
+  }
+  check(false)
+  assert.throws(() => check(true), /m0 .*after sequence 1/)
+})
 
 it('only in a cluster may an unanswered message of an ended session be the retained value in the end', () => {
   const check = (isCluster: boolean, payload: string): void => twoSessions(isCluster).retained.check(new Map([['t', payload]]), 0, 0)

@@ -11,17 +11,20 @@ export class GroupStatuses {
   readonly #world: World
   readonly #rpc: RpcNetwork
   readonly #byNode = new Map<NodeId, readonly MetaGroupStatus[]>()
+  readonly #unanswered = new Set<NodeId>()
 
   constructor(world: World, rpc: RpcNetwork) {
     this.#world = world
     this.#rpc = rpc
   }
 
-  /** In the process of the node, past the network. */
+  /** In the process of the node, past the network. What the node has said holds until it answers again, fails to, or is asked once more without having answered. */
   ask(node: ClusterNode<Program>): void {
-    this.#byNode.delete(node.id)
     const status = this.#rpc.endpoint(node.id)?.services.get(ADMIN_SERVICE)?.unary.get('status')
-    if (status === undefined || !node.serving) return
+    const isThere = status !== undefined && node.serving
+    if (!isThere || this.#unanswered.has(node.id)) this.#byNode.delete(node.id)
+    if (!isThere) return
+    this.#unanswered.add(node.id)
     const peer = { nodeId: node.id, bootEpoch: 1 }
     const unary = (_to: NodeId, _call: string, request: Buffer): Promise<Buffer> => status(request, peer)
     const noStream = (): never => {
@@ -29,7 +32,10 @@ export class GroupStatuses {
     }
     this.#world.schedule('client', node.life, 0, () => {
       new RpcAdminClient({ unary, serverStream: noStream, duplex: noStream }, node.id).status().then(
-        (groups) => this.#byNode.set(node.id, groups),
+        (groups) => {
+          this.#unanswered.delete(node.id)
+          this.#byNode.set(node.id, groups)
+        },
         () => this.#byNode.delete(node.id),
       )
     })
