@@ -117,7 +117,10 @@ export interface MetaClient {
   endSession(key: SessionKey, uid: number, epoch: number): Promise<SessionWrite>
   subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite>
   unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Promise<SessionWrite>
-  /** Saves cursors of many sessions. Resolves with the uids of those that were not saved, as a higher epoch has claimed or saved them: somebody else has the session. */
+  /**
+   * Saves cursors of many sessions. Resolves with the uids of those that were not saved, as a higher epoch has claimed or saved them: somebody else has the session.
+   * Saves are committed in the order of the calls, so none waits for a leader: the caller tries again, with the cursors as they are by then.
+   */
   saveCursors(
     saves: readonly { readonly uid: number; readonly epoch: number; readonly cursors: readonly Cursor[] }[],
   ): Promise<readonly number[]>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Saves the cursors of sessions: those that moved every 100 ms, and at once when somebody waits for it (D5).
-import { messageOf } from '#base/error'
+import { isPlatformError, messageOf } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -31,6 +32,15 @@ export interface UnsavedCursors {
 const SAVE_INTERVAL_MS = 100
 /** Sessions saved by one call: what one entry should hold. */
 const SOURCES_MAX = 500
+/** Failures that a change of leader brings. A save may be done twice. */
+const PASSING: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
+/** Longer than an election takes when all goes well. */
+const PATIENCE_MS = 5_000
+/** Longer than a node needs to find that it has lost the metadata. */
+const OUTAGE_PATIENCE_MS = 10_000
+/** The pause between two attempts is a quarter of the time since the first, within these bounds: thousands of sessions may wait. */
+const RETRY_MS_MIN = 50
+const RETRY_MS_MAX = 1_000
 
 export class CursorSaver {
   readonly #meta: Pick<MetaClient, 'saveCursors'>
@@ -58,7 +68,33 @@ export class CursorSaver {
   }
 
   /** Saves the source as it is now, or later; resolves when that is committed. */
-  async saveNow(source: CursorSource): Promise<void> {
+  saveNow(source: CursorSource): Promise<void> {
+    return this.#repeat(() => this.#saveOnce(source), PATIENCE_MS)
+  }
+
+  /** Like `saveNow`, but does not give up while `isOutage` says that the node has no metadata, nor soon after. */
+  saveThroughOutage(source: CursorSource, isOutage: () => boolean): Promise<void> {
+    return this.#repeat(() => this.#saveOnce(source), OUTAGE_PATIENCE_MS, isOutage)
+  }
+
+  /** Each attempt takes the cursors anew. With those of the first, it would overwrite what a later save has committed meanwhile. */
+  async #repeat(attempt: () => Promise<void>, patienceMs: number, isOutage?: () => boolean): Promise<void> {
+    const beganMs = this.#clock.monotonic()
+    let giveUpAtMs = beganMs + patienceMs
+    for (;;) {
+      try {
+        return await attempt()
+      } catch (error) {
+        const nowMs = this.#clock.monotonic()
+        if (isOutage?.() === true) giveUpAtMs = nowMs + patienceMs
+        if (!isPlatformError(error) || !PASSING.has(error.code) || nowMs >= giveUpAtMs) throw error
+        const pauseMs = Math.min(Math.max((nowMs - beganMs) / 4, RETRY_MS_MIN), RETRY_MS_MAX)
+        await new Promise<void>((resolve) => this.#clock.after(pauseMs, resolve))
+      }
+    }
+  }
+
+  async #saveOnce(source: CursorSource): Promise<void> {
     this.#dirty.delete(source)
     if (source.save !== undefined) {
       await source.save()
@@ -108,7 +144,7 @@ export class CursorSaver {
     await null
     this.#joint.delete(source)
     if (source.save !== undefined) return source.save()
-    await this.saveNow(source)
+    await this.#saveOnce(source)
     return false
   }
 
@@ -134,9 +170,10 @@ export class CursorSaver {
     try {
       const following = sources.filter(({ before }) => before.length > 0)
       const leading = new Set(following.flatMap(({ before }) => before))
-      const alone = sources.filter((source) => source.before.length === 0 && source.stored && !leading.has(source))
+      const alone = sources.filter((source) => source.before.length === 0 && !leading.has(source))
       for (let from = 0; from < alone.length; from += SOURCES_MAX) {
-        await this.#commit(alone.slice(from, from + SOURCES_MAX).map(saveOf))
+        const part = alone.slice(from, from + SOURCES_MAX)
+        await this.#repeat(() => this.#commit(part.filter(({ stored }) => stored).map(saveOf)), PATIENCE_MS)
       }
       await Promise.all(following.map((source) => this.saveNow(source)))
     } catch (error) {

@@ -57,6 +57,8 @@ export interface GroupCounters {
 }
 
 interface Submitted extends RawCommand {
+  /** It is proposed again while the group has no leader. */
+  readonly isRepeated: boolean
   readonly resolve: (reply: unknown) => void
   readonly reject: (error: PlatformError) => void
 }
@@ -106,12 +108,21 @@ export class GroupClient {
 
   /** Resolves with the reply once the command is committed and applied. */
   submit<Reply>(command: Command<Reply>): Promise<Reply> {
+    return this.#submit(command, true)
+  }
+
+  /** For a command that overwrites what earlier ones wrote. It is not repeated: a later one could overtake it meanwhile, and be overwritten by it. */
+  submitOnce<Reply>(command: Command<Reply>): Promise<Reply> {
+    return this.#submit(command, false)
+  }
+
+  #submit<Reply>(command: Command<Reply>, isRepeated: boolean): Promise<Reply> {
     if (this.#stopping) return Promise.reject(stopping())
     const refusal = this.#gate.refusal(command)
     if (refusal !== undefined) return Promise.reject(refusal)
     return new Promise((resolve, reject) => {
       if (this.#submitted.length === 0) queueMicrotask(() => this.#flush())
-      this.#submitted.push({ type: command.type, body: command.body, resolve: resolve as (reply: unknown) => void, reject })
+      this.#submitted.push({ type: command.type, body: command.body, isRepeated, resolve: resolve as (reply: unknown) => void, reject })
       this.#inFlight++
     })
   }
@@ -238,12 +249,18 @@ class EntryWaiter implements ProposalWaiter {
   }
 
   failed(error: PlatformError): void {
-    if (this.#client.mayRetry(error, this.#giveUpAtMs)) {
-      this.#client.later(() => this.propose())
-      return
+    const mayRetry = this.#client.mayRetry(error, this.#giveUpAtMs)
+    const repeated: Submitted[] = []
+    for (const command of this.#commands) {
+      if (mayRetry && command.isRepeated) repeated.push(command)
+      else command.reject(error)
     }
-    for (const command of this.#commands) command.reject(error)
-    this.#client.settled(this.#commands.length)
+    const rejectedCount = this.#commands.length - repeated.length
+    if (repeated.length > 0) {
+      const next = rejectedCount === 0 ? this : new EntryWaiter(this.#client, this.#proposer, repeated, this.#giveUpAtMs)
+      this.#client.later(() => next.propose())
+    }
+    this.#client.settled(rejectedCount)
   }
 }
 

@@ -206,7 +206,7 @@ export class SessionService {
 
   async saveCursors(saves: readonly CursorSave[]): Promise<readonly number[]> {
     const commands = this.#byOffsetGroup(saves, ({ uid }) => uid)
-    const fenced = await Promise.all(commands.map(([group, part]) => group.submit(saveCursors(part))))
+    const fenced = await Promise.all(commands.map(([group, part]) => group.submitOnce(saveCursors(part))))
     return fenced.flatMap((uids) => uids ?? NONE)
   }
 

@@ -94,8 +94,9 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.held = new HeldPackets(context.clock, this)
   }
 
+  /** A node without metadata keeps its clients (D-514), those too whose packets wait for a save. */
   commit(): Promise<void> {
-    return this.context.saver.saveNow(this)
+    return this.context.saver.saveThroughOutage(this, () => !this.#isClosed && this.context.membership?.takesClients === false)
   }
 
   get clientId(): string {

@@ -2,6 +2,8 @@
 // The order in which cursors are saved: what a session lets go of, its shared groups must know of first.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Cursor } from '#contract/record/session'
 import { CursorSaver, type CursorSource, type UnsavedCursors } from '../../../../src/messaging/consumer/cursor-saver.ts'
 import { ManualClock, settled } from '../../engine/engine-node.ts'
@@ -37,11 +39,15 @@ class Source implements CursorSource {
 
 function createSaver() {
   const clock = new ManualClock()
-  const writes: { readonly saved: string; readonly commit: () => void }[] = []
+  const writes: { readonly saved: string; readonly commit: () => void; readonly fail: (code: ErrorCode) => void }[] = []
   const logger = { log: () => {}, scope: () => logger }
   const saveCursors = (saves: readonly Save[]): Promise<readonly number[]> =>
-    new Promise((resolve) => {
-      writes.push({ saved: saves.map(({ uid, cursors }) => `${uid}@${cursors[0]?.next}`).join(' '), commit: () => resolve([]) })
+    new Promise((resolve, reject) => {
+      writes.push({
+        saved: saves.map(({ uid, cursors }) => `${uid}@${cursors[0]?.next}`).join(' '),
+        commit: () => resolve([]),
+        fail: (code) => reject(new PlatformError(code, 'it was not saved')),
+      })
     })
   return { saver: new CursorSaver({ saveCursors }, clock, logger), clock, writes }
 }
@@ -183,4 +189,42 @@ test('a source may end while it is saved', async () => {
   await commitNext(writes)
   await commitNext(writes)
   await saving
+})
+
+for (const code of [ERROR_CODES.notLeader, ERROR_CODES.outcomeUnknown])
+  test(`a save that fails with ${code.name} is tried again, and does not bring back older cursors`, async () => {
+    const { saver, clock, writes } = createSaver()
+    const session = new Source(1)
+    saver.mark(session)
+    await clock.pass(100)
+    writes.shift()?.fail(code)
+    session.next = 5
+    void saver.saveNow(session)
+    assert.equal(await commitNext(writes), '1@5')
+    await clock.pass(50)
+    assert.equal(await commitNext(writes), '1@5')
+  })
+
+test('a save outlasts an outage of the metadata, and gives up when there is no leader long after it', async () => {
+  const { saver, clock, writes } = createSaver()
+  let isOutage = true
+  let hasFailed = false
+  saver
+    .saveThroughOutage(new Source(1), () => isOutage)
+    .catch(() => {
+      hasFailed = true
+    })
+  const refuseFor = async (seconds: number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) {
+      writes.shift()?.fail(ERROR_CODES.notLeader)
+      await settled()
+      await clock.pass(1_000)
+    }
+  }
+  await refuseFor(60)
+  isOutage = false
+  await refuseFor(5)
+  assert.equal(hasFailed, false)
+  await refuseFor(10)
+  assert.equal(hasFailed, true)
 })

@@ -35,6 +35,16 @@ describe('D9: commands of one turn', () => {
     assert.equal(value?.position, 19)
   })
 
+  it('do not wait for a leader if they save cursors: a later save must not overtake them', async () => {
+    const { service, offset } = await createMetaNode()
+    const [group] = offset
+    assert.ok(group !== undefined)
+    const { session } = await service.openSession(opening('a'))
+    group.refusal = new PlatformError(ERROR_CODES.notLeader, 'there is an election')
+    const saving = service.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, 1)] }])
+    await assert.rejects(saving, withCode(ERROR_CODES.notLeader))
+  })
+
   it('all fail with the failure of their entry, and the next turn is free', async () => {
     const { service, data } = await createMetaNode()
     const [group] = data
