@@ -9,6 +9,12 @@ export interface HeldRecord {
   readonly qos: 1 | 2
 }
 
+/** One connection's part in a session. */
+export interface SessionEpoch {
+  readonly uid: number
+  readonly epoch: number
+}
+
 /** What living brokers know of a group that its own broker has left behind. */
 export interface Holdings {
   /** Sessions that they serve. */

@@ -14,13 +14,15 @@ import type { CursorSaver, CursorSource, UnsavedCursors } from '../consumer/curs
 import type { Target } from '../delivery/subscription-table.ts'
 import type { LogSet } from '../directory/durable-logs.ts'
 import { MovedLogs } from '../directory/moved-logs.ts'
-import type { HeldRecord, Holdings } from './held-record.ts'
+import type { HeldRecord, Holdings, SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
 import type { SharePolicy } from './share-policy.ts'
 
 /** A member whose client is connected. */
 export interface ShareMember {
   readonly uid: number
+  /** Of its session, where that may have a connection at another node as well. */
+  readonly epoch?: number | undefined
   /** Its session outlives the connection. */
   readonly persistent: boolean
   /** Bytes of records it could take now, about. */
@@ -76,8 +78,8 @@ export interface JoinedGroup extends CursorSource {
   hold(uid: number, records: readonly HeldRecord[]): void
   held(uid: number): readonly HeldRecord[]
   takeHeld(uid: number): readonly HeldRecord[]
-  /** Keeps the broker that hands the group out in sight. Absent where there is no other. */
-  watchDesk?(): DeskWatch
+  /** Keeps the broker that hands the group out in sight until a session that has closed is saved. Absent where there is no other. */
+  watchDesk?(session: SessionEpoch): DeskWatch
   /** Finds out whether another broker hands the group out by now, and has the members withdraw what this one has given them since. Absent where there is no other. */
   confirm?(): Promise<void>
 }
@@ -85,6 +87,7 @@ export interface JoinedGroup extends CursorSource {
 /** A member as its own node knows it. */
 export interface SharingMember extends ShareMember {
   readonly clientId: string
+  readonly epoch: number
   /** Messages above QoS 0 that it can have unfinished. */
   readonly windowMax: number
   holds(group: number): readonly HeldRecord[]
@@ -112,6 +115,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   #seats: readonly Seat[] = []
   /** QoS granted to members whose client is away, by uid. */
   readonly #away = new Map<number, number>()
+  /** The highest epoch known of each member's session, by uid. */
+  readonly #epochs = new Map<number, number>()
   /** What is with clients that are away, by uid. Some of them may have given up the subscription. */
   readonly #held = new Map<number, readonly HeldRecord[]>()
   /** Highest QoS granted: members that were all granted 0 are owed nothing that cannot be sent as it comes. */
@@ -199,6 +204,11 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#seats.find(({ member }) => member.uid === uid)?.member
   }
 
+  /** 0 when none is known. */
+  epochOf(uid: number): number {
+    return this.#epochs.get(uid) ?? 0
+  }
+
   /** Members whose session outlives their connection. */
   get persistentCount(): number {
     return this.#seats.reduce((count, { member }) => count + (member.persistent ? 1 : 0), this.#away.size)
@@ -214,6 +224,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   /** The member is connected, or its subscription has changed. */
   seat(member: ShareMember, target: Target): void {
     this.#away.delete(member.uid)
+    if (member.epoch !== undefined) this.#epochs.set(member.uid, member.epoch)
     const seat = { member, target }
     const at = this.#seats.findIndex((other) => other.member.uid === member.uid)
     const before = this.#seats[at]?.member
@@ -227,12 +238,14 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   /** The member has given up its subscription, or its session has ended. What it has not finished is not touched. */
   unseat(uid: number): void {
     this.#away.delete(uid)
+    this.#epochs.delete(uid)
     this.#vacate(uid)
   }
 
   /** The client of a member is away; its session goes on. */
-  seatAway(uid: number, qos: number): void {
+  seatAway(uid: number, qos: number, epoch?: number): void {
     this.#away.set(uid, qos)
+    if (epoch !== undefined) this.#epochs.set(uid, epoch)
     this.#vacate(uid)
   }
 

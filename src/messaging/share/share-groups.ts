@@ -422,7 +422,7 @@ export class ShareGroups implements ShareRegistry {
     this.keep(group)
     const away = members.filter(({ uid }) => !elsewhere.uids.has(uid))
     for (const member of away) {
-      group.seatAway(member.uid, member.qos)
+      group.seatAway(member.uid, member.qos, member.epoch)
       group.hold(member.uid, heldOf(member, session.uid))
     }
     const progress = this.progressOf(shared, cursors)

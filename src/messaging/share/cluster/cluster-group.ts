@@ -5,7 +5,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSource, UnsavedCursors } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
-import { asUnsent, type HeldRecord, type Holdings } from '../held-record.ts'
+import { asUnsent, type HeldRecord, type Holdings, type SessionEpoch } from '../held-record.ts'
 import type { SharedFilter } from '../share-filter.ts'
 import type { DeskWatch, JoinedGroup, SharingMember } from '../share-group.ts'
 import type { Desk, MemberSeat } from './desk.ts'
@@ -77,7 +77,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   /** In flight with members that have given up the subscription. */
   readonly #loose = new Set<string>()
   readonly #held = new Map<number, readonly HeldRecord[]>()
-  readonly #watches = new Set<{ isOver: boolean }>()
+  readonly #watches = new Set<{ readonly session: SessionEpoch; isOver: boolean }>()
   readonly #record = new RecordCursor()
 
   constructor(number: number, shared: SharedFilter, around: GroupSurroundings) {
@@ -135,8 +135,9 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     this.#around.deskGone(this)
   }
 
-  watchDesk(): DeskWatch {
+  watchDesk(session: SessionEpoch): DeskWatch {
     const watch = {
+      session,
       isOver: false,
       end: (): void => {
         watch.isOver = true
@@ -171,6 +172,11 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
       held: [...members.flatMap((member) => member.holds(this.number)), ...this.#untoldRecords],
       done,
     }
+  }
+
+  /** Sessions that have told a lost desk what stays with them, and whose last save may still be on its way. No desk that comes later knows of those records. */
+  unsavedSessions(): readonly SessionEpoch[] {
+    return [...this.#watches].filter(({ isOver }) => isOver).map(({ session }) => session)
   }
 
   #tell(act: (desk: Desk) => void, records: readonly HeldRecord[] = NO_RECORDS): void {

@@ -20,7 +20,7 @@ import type { ShareRegistry, Subscribed } from '../share-registry.ts'
 import { ClusterGroup, type GroupSurroundings } from './cluster-group.ts'
 import { type Desk, LocalDesk } from './desk.ts'
 import { DeskLines } from './desk-lines.ts'
-import { holdingsHandler, LeftBehinds, type NodeHoldings } from './left-behind.ts'
+import { type HandedOver, holdingsHandler, LeftBehinds, type NodeHoldings } from './left-behind.ts'
 import { ShareDesk } from './share-desk.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
@@ -342,7 +342,9 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     try {
       const opened = await this.#owners.take(shared.name, before, this.#side.standing.life, this.#clock.realtime())
       if (opened === undefined) return undefined
-      const { members, nodes } = opened.isNew ? { members: [], nodes: [] } : await this.#leftBehinds.of(shared.name)
+      const { members, nodes } = opened.isNew
+        ? { members: [], nodes: [] }
+        : await this.#leftBehinds.of(shared.name, group.unsavedSessions())
       const taken = await this.#shares.take(shared, opened, members, together([...nodes, group.holdings()]))
       for (const { life, held } of nodes) this.#desk.expect(life, taken, held)
       try {
@@ -365,13 +367,13 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 
   /** Another broker takes the group over: what members here have, and nothing more comes to them from where they sat. */
-  #handOver(name: string): Holdings | undefined {
+  #handOver(name: string): HandedOver | undefined {
     const group = this.#byName.get(name)
     if (group === undefined) return undefined
     const own = this.#shares.named(name)
     if (own !== undefined) this.#lose(own)
     else group.deskGone()
-    return group.holdings()
+    return { ...group.holdings(), unsaved: group.unsavedSessions() }
   }
 
   #lose(own: ShareGroup): void {

@@ -180,13 +180,14 @@ class RemoteDesk implements Desk {
   }
 
   seat({ number, member, target }: MemberSeat, held: readonly HeldRecord[]): void {
-    const { uid, clientId, persistent, windowMax } = member
+    const { uid, epoch, clientId, persistent, windowMax } = member
     this.#line.addSeat(number, this.group)
     this.#line.tell({
       call: 'seat',
       group: this.group.number,
       seat: number,
       uid,
+      epoch,
       clientId,
       persistent,
       qos: target.qos,

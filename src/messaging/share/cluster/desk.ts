@@ -7,6 +7,7 @@ import type { Target } from '../../delivery/subscription-table.ts'
 import type { HeldRecord } from '../held-record.ts'
 import type { ShareGroup, ShareMember, SharingMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
+import { MovedMembers } from './moved-members.ts'
 
 /** A member here. */
 export interface MemberSeat {
@@ -58,6 +59,10 @@ class LocalSeat implements ShareMember {
     return this.#member.uid
   }
 
+  get epoch(): number {
+    return this.#member.epoch
+  }
+
   get persistent(): boolean {
     return this.#member.persistent
   }
@@ -83,6 +88,7 @@ export class LocalDesk implements Desk {
   readonly #number: number
   readonly #shares: ShareGroups
   readonly #saver: Pick<CursorSaver, 'saveNow'>
+  readonly #moved: MovedMembers
 
   /** The group has been claimed for this desk. `number`: by which the members here know it. */
   constructor(number: number, group: ShareGroup, shares: ShareGroups, saver: Pick<CursorSaver, 'saveNow'>) {
@@ -91,20 +97,25 @@ export class LocalDesk implements Desk {
     this.recordUid = group.recordUid ?? 0
     this.#shares = shares
     this.#saver = saver
+    this.#moved = new MovedMembers(group, ({ isElsewhere }) => isElsewhere !== true)
   }
 
   seat({ member, target }: MemberSeat): void {
+    if (!this.#moved.admits(member.uid, member.epoch)) return
+    // An earlier connection may have ended since the client was recalled.
+    const kept = this.#shares.returnedTo(this.group, member.uid)
     this.group.seat(new LocalSeat(member, this.#number), target)
+    this.#moved.handBack(member.uid, kept)
   }
 
   vacate(): void {}
 
   seatAway(uid: number, qos: number): void {
-    this.group.seatAway(uid, qos)
+    if (!this.#moved.hasMoved(uid)) this.group.seatAway(uid, qos)
   }
 
   leave(uid: number): void {
-    this.#shares.leave(this.group, uid)
+    if (!this.#moved.part(uid)) this.#shares.leave(this.group, uid)
   }
 
   finish(log: LogId, position: Position): void {
@@ -116,11 +127,12 @@ export class LocalDesk implements Desk {
   }
 
   hold(uid: number, records: readonly HeldRecord[]): void {
-    this.group.hold(uid, records)
+    if (this.#moved.hasMoved(uid)) this.#moved.handBack(uid, records)
+    else this.group.hold(uid, records)
   }
 
   left(uid: number, clientId: string): void {
-    this.#shares.leftGroup(this.group, uid, clientId)
+    if (!this.#moved.part(uid)) this.#shares.leftGroup(this.group, uid, clientId)
   }
 
   async recall(uid: number): Promise<readonly HeldRecord[]> {

@@ -7,6 +7,7 @@ import { asUnsent, type HeldRecord } from '../held-record.ts'
 import type { ShareGroup, ShareMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
 import { HeldTable, type Holder } from './held-table.ts'
+import { MovedMembers } from './moved-members.ts'
 
 /** The way to the node. */
 export interface GuestOutlet {
@@ -29,6 +30,7 @@ interface Returning {
 export interface GuestDescription {
   readonly seat: number
   readonly uid: number
+  readonly epoch?: number
   readonly clientId: string
   readonly persistent: boolean
   readonly window: number
@@ -66,6 +68,10 @@ export class GuestSeat implements ShareMember, Subscriber {
 
   get uid(): number {
     return this.about.uid
+  }
+
+  get epoch(): number | undefined {
+    return this.about.epoch
   }
 
   get persistent(): boolean {
@@ -122,6 +128,7 @@ export class GuestGroup {
   readonly group: ShareGroup
   readonly #shares: ShareGroups
   readonly #seats = new Map<number, GuestSeat>()
+  readonly #moved: MovedMembers
   #held = new HeldTable<SeatHolder>()
   /** What the node had before it joined: what it does not tell of again is with nobody. */
   #earlier = new HeldTable<Holder>()
@@ -132,6 +139,7 @@ export class GuestGroup {
   constructor(shares: ShareGroups, group: ShareGroup, held: readonly HeldRecord[] = []) {
     this.#shares = shares
     this.group = group
+    this.#moved = new MovedMembers(group, (member) => member instanceof GuestSeat && member.home === this)
     for (const { log, position, qos } of held) this.#earlier.set(log, position, { qos })
   }
 
@@ -150,6 +158,10 @@ export class GuestGroup {
 
   seat(about: GuestDescription, qos: number, held: readonly HeldRecord[], outlet: GuestOutlet): void {
     if (this.#seats.get(about.seat)?.isVacant === true) this.vacate(about.seat, held)
+    if (!this.#moved.admits(about.uid, about.epoch)) {
+      this.#letGo(about.uid, held)
+      return
+    }
     let seat = this.#seats.get(about.seat)
     if (seat === undefined) {
       seat = new GuestSeat(about, this, outlet, this.#held)
@@ -195,25 +207,31 @@ export class GuestGroup {
   }
 
   hold(uid: number, records: readonly HeldRecord[]): void {
-    for (const { log, position } of records) this.#forget(log, position)
-    // The client may be connected elsewhere already, and what it has taken up there is not to be had twice.
-    if (!this.#isElsewhere(uid)) this.group.hold(uid, records)
-    else {
-      const taken = this.group.memberOf(uid)?.holds?.(this.group.number) ?? []
-      this.group.giveUp(records.filter(({ log, position }) => !taken.some((other) => other.log === log && other.position === position)))
+    if (this.#moved.hasMoved(uid)) {
+      this.#letGo(uid, records)
+      return
     }
+    for (const { log, position } of records) this.#forget(log, position)
+    this.group.hold(uid, records)
+  }
+
+  /** The node tells what a member had that has moved. What it is not known to have was taken from it while it was out of reach, and may be with others. */
+  #letGo(uid: number, records: readonly HeldRecord[]): void {
+    const known = records.filter(({ log, position }) => this.#held.has(log, position) || this.#earlier.has(log, position))
+    for (const { log, position } of known) this.#forget(log, position)
+    this.#moved.handBack(uid, known)
   }
 
   seatAway(uid: number, qos: number): void {
-    if (!this.#isElsewhere(uid)) this.group.seatAway(uid, qos)
+    if (!this.#moved.hasMoved(uid)) this.group.seatAway(uid, qos)
   }
 
   left(uid: number, clientId: string): void {
-    if (!this.#isElsewhere(uid)) this.#shares.leftGroup(this.group, uid, clientId)
+    if (!this.#moved.part(uid)) this.#shares.leftGroup(this.group, uid, clientId)
   }
 
   leave(uid: number): void {
-    if (!this.#isElsewhere(uid)) this.#shares.leave(this.group, uid)
+    if (!this.#moved.part(uid)) this.#shares.leave(this.group, uid)
   }
 
   /** What is still with a client that is back. It is given to nobody else until the client has its seat. */
@@ -243,7 +261,7 @@ export class GuestGroup {
     for (const seat of this.#seats.values()) {
       const { uid, clientId, persistent } = seat.about
       seat.isVacant = true
-      if (this.#isElsewhere(uid)) continue
+      if (this.#moved.part(uid)) continue
       if (!persistent) {
         this.group.unseat(uid)
         continue
@@ -282,20 +300,14 @@ export class GuestGroup {
   /** The client that was back has not got its seat here. Its node will not tell of what was recalled, which may have been sent: that stays with the session. */
   #holdAgain(returning: Returning): void {
     const { uid, clientId } = returning
-    if (this.#isElsewhere(uid)) {
-      for (const { log, position } of this.group.memberOf(uid)?.holds?.(this.group.number) ?? NO_RECORDS) this.#held.take(log, position)
+    if (this.#moved.hasMoved(uid)) {
+      for (const { log, position } of this.#moved.withSession(uid)) this.#held.take(log, position)
       return
     }
     const records = this.#held.records((who) => who.returning === returning)
     for (const { log, position } of records) this.#held.take(log, position)
     this.group.hold(uid, records)
     if (clientId !== undefined) this.#shares.leftGroup(this.group, uid, clientId)
-  }
-
-  /** Whether the session has a seat, and none of these. */
-  #isElsewhere(uid: number): boolean {
-    const member = this.group.memberOf(uid)
-    return member !== undefined && !(member instanceof GuestSeat && member.home === this)
   }
 
   #forget(log: LogId, position: Position): GuestSeat | undefined {

@@ -7,7 +7,7 @@ import type { Logger } from '#base/port/logger'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { RpcClient, UnaryHandler } from '#contract/client/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
-import type { Holdings } from '../held-record.ts'
+import type { Holdings, SessionEpoch } from '../held-record.ts'
 import { readStoredShares, type StoredMember } from '../share-start.ts'
 import { heard, SHARE_METHOD, SHARE_SERVICE, type ToldHoldings, tell } from './share-wire.ts'
 
@@ -16,7 +16,12 @@ const GATHER_MS = 20
 const CALL_MS = 3_000
 
 /** What one broker has of a group. */
-export interface NodeHoldings extends Holdings {
+export interface HandedOver extends Holdings {
+  /** Closed sessions whose last save may be on its way, with records that `held` does not list. */
+  readonly unsaved: readonly SessionEpoch[]
+}
+
+export interface NodeHoldings extends HandedOver {
   readonly life: BrokerIdentity
 }
 
@@ -27,6 +32,8 @@ export interface LeftBehind {
 
 interface Question {
   readonly names: Set<string>
+  /** Of this node. */
+  readonly unsaved: SessionEpoch[]
   readonly answer: Promise<ReadonlyMap<string, LeftBehind>>
 }
 
@@ -54,34 +61,39 @@ export class LeftBehinds {
     this.#logger = logger
   }
 
-  /** As of after the call. Brokers that answer give nothing more to members for the one that is gone. */
-  async of(name: string): Promise<LeftBehind> {
+  /** As of after the call. Brokers that answer give nothing more to members for the one that is gone. `unsaved`: those of this node. */
+  async of(name: string, unsaved: readonly SessionEpoch[]): Promise<LeftBehind> {
     this.#next ??= this.#ask()
-    const { names, answer } = this.#next
-    names.add(name)
-    return (await answer).get(name) ?? { members: [], nodes: [] }
+    const question = this.#next
+    question.names.add(name)
+    question.unsaved.push(...unsaved)
+    return (await question.answer).get(name) ?? { members: [], nodes: [] }
   }
 
   #ask(): Question {
     const names = new Set<string>()
+    const unsaved: SessionEpoch[] = []
     const answer = new Promise<void>((resolve) => this.#clock.after(GATHER_MS, resolve)).then(() => {
       this.#next = undefined
-      return this.#gather([...names])
+      return this.#gather([...names], unsaved)
     })
-    return { names, answer }
+    return { names, unsaved, answer }
   }
 
-  async #gather(names: readonly string[]): Promise<ReadonlyMap<string, LeftBehind>> {
+  async #gather(names: readonly string[], unsavedHere: readonly SessionEpoch[]): Promise<ReadonlyMap<string, LeftBehind>> {
     const others = this.#others()
     const told = await Promise.all(others.map((node) => this.#askNode(node, names)))
     // After the brokers have answered: what they have saved is found.
     let stored = await this.#readMembers()
     const silent = new Set(others.filter((_, at) => told[at] === undefined))
-    if (silent.size > 0) {
-      await this.#fence(
-        names.flatMap((name) => stored.get(name) ?? []),
-        silent,
-      )
+    const members = silent.size === 0 ? [] : names.flatMap((name) => stored.get(name) ?? [])
+    const unsaved = [
+      ...unsavedHere,
+      ...told.flatMap((node) => [...(node?.values() ?? [])].flatMap((group) => group.unsaved)),
+      ...members.filter(({ owner }) => owner === undefined || silent.has(owner.node)),
+    ]
+    if (silent.size > 0 || unsaved.length > 0) {
+      await this.#fence(unsaved)
       stored = await this.#readMembers()
     }
     return new Map(
@@ -94,12 +106,11 @@ export class LeftBehinds {
   }
 
   /**
-   * What a silent node has not saved by now it can't save any more, and so has not sent at QoS 2: others get it. A node that only hangs finds out that it has lost these sessions. The next
+   * What these sessions have not saved by now they can't save any more, and so have not sent at QoS 2: others get it. A node that only hangs finds out that it has lost them. The next
    * opening of a session has a higher epoch in any case.
    */
-  async #fence(members: readonly StoredMember[], silent: ReadonlySet<number>): Promise<void> {
-    const left = members.filter(({ owner }) => owner === undefined || silent.has(owner.node))
-    if (left.length > 0) await this.#meta.saveCursors(left.map(({ uid, epoch }) => ({ uid, epoch: epoch + 1, cursors: [] })))
+  async #fence(sessions: readonly SessionEpoch[]): Promise<void> {
+    if (sessions.length > 0) await this.#meta.saveCursors(sessions.map(({ uid, epoch }) => ({ uid, epoch: epoch + 1, cursors: [] })))
   }
 
   /** Undefined when there was no answer: the node is dead, or hangs. */
@@ -114,9 +125,9 @@ export class LeftBehinds {
       const { boot, groups } = JSON.parse(answer.toString()) as ToldNode
       const life = { node, bootEpoch: boot }
       return new Map(
-        Object.entries(groups).map(([name, { uids, held, done }]) => [
+        Object.entries(groups).map(([name, { uids, held, done, unsaved = [] }]) => [
           name,
-          { life, uids: new Set(uids), held: held.map(heard), done: done.map(heard) },
+          { life, uids: new Set(uids), held: held.map(heard), done: done.map(heard), unsaved },
         ]),
       )
     } catch (error) {
@@ -129,13 +140,14 @@ export class LeftBehinds {
 
 /** Answers what is asked here. `holdingsOf` says nothing of groups that nobody here has to do with. */
 export const holdingsHandler =
-  (life: () => BrokerIdentity, holdingsOf: (name: string) => Holdings | undefined): UnaryHandler =>
+  (life: () => BrokerIdentity, holdingsOf: (name: string) => HandedOver | undefined): UnaryHandler =>
   async (request) => {
     const groups: Record<string, ToldHoldings> = {}
     for (const name of JSON.parse(request.toString()) as readonly string[]) {
       const holdings = holdingsOf(name)
       if (holdings === undefined) continue
-      groups[name] = { uids: [...holdings.uids], held: holdings.held.map(tell), done: holdings.done.map(tell) }
+      const { uids, held, done, unsaved } = holdings
+      groups[name] = { uids: [...uids], held: held.map(tell), done: done.map(tell), unsaved }
     }
     // A node that is starting has no part in any group, and may not know its life yet.
     const answer: ToldNode = { boot: Object.keys(groups).length === 0 ? 0 : life().bootEpoch, groups }

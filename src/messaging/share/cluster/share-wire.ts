@@ -12,7 +12,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
-import type { HeldRecord } from '../held-record.ts'
+import type { HeldRecord, SessionEpoch } from '../held-record.ts'
 
 export const SHARE_SERVICE = 'Share'
 export const SHARE_METHOD = { seats: 'seats', holdings: 'holdings', reach: 'reach' } as const
@@ -39,6 +39,8 @@ export type MemberCall =
       readonly group: number
       readonly seat: number
       readonly uid: number
+      /** Of the session. Earlier versions do not tell it. */
+      readonly epoch?: number
       readonly clientId: string
       readonly persistent: boolean
       readonly qos: number
@@ -80,6 +82,8 @@ export interface ToldHoldings {
   readonly uids: readonly number[]
   readonly held: readonly ToldRecord[]
   readonly done: readonly ToldRecord[]
+  /** As `ClusterGroup.unsavedSessions` says. Earlier versions do not tell them. */
+  readonly unsaved?: readonly SessionEpoch[]
 }
 
 export const tell = ({ log, position, qos }: HeldRecord): ToldRecord => [log, position, qos]

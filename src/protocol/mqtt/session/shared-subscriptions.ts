@@ -43,6 +43,7 @@ export interface SharedSeat {
 export interface SharingSession extends Subscriber {
   readonly context: BrokerContext
   readonly clientId: string
+  readonly epoch: number
   readonly persistent: boolean
   readonly closed: boolean
   readonly outbound: OutboundWindow
@@ -189,6 +190,10 @@ export class SharedSubscriptions implements SharingMember {
     return this.#session.uid
   }
 
+  get epoch(): number {
+    return this.#session.epoch
+  }
+
   get clientId(): string {
     return this.#session.clientId
   }
@@ -309,7 +314,7 @@ export class SharedSubscriptions implements SharingMember {
     const left = new Set<JoinedGroup>()
     for (const group of this.#groups) {
       const records = this.holds(group.number)
-      const watch = persistent && records.some(({ qos }) => qos === 2) ? group.watchDesk?.() : undefined
+      const watch = persistent && records.some(({ qos }) => qos === 2) ? group.watchDesk?.({ uid: this.uid, epoch: this.epoch }) : undefined
       if (watch !== undefined) this.#watches = [...(this.#watches ?? []), watch]
       if (!persistent) group.giveUp(records)
       else if (context.config.sharedRedeliveryAfter > 0) group.hold(this.uid, records)

@@ -5,6 +5,7 @@ import { LOG_STORIES } from './log-stories.ts'
 import { NODE_STORIES } from './node-stories.ts'
 import { PAUSE_STORIES } from './pause-stories.ts'
 import { SESSION_STORIES } from './session-stories.ts'
+import { SHARE_STORIES } from './share-stories.ts'
 import type { BrokerStory } from './story.ts'
 import { WILL_STORIES } from './will-stories.ts'
 
@@ -15,4 +16,5 @@ export const BROKER_STORIES: readonly BrokerStory[] = [
   ...NODE_STORIES,
   ...LATE_STORIES,
   ...WILL_STORIES,
+  ...SHARE_STORIES,
 ]

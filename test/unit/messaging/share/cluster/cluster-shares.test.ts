@@ -278,6 +278,49 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
+  for (const isAtOwner of [true, false])
+    test(`a member that has moved keeps its seat and gets what it was not sent when ${isAtOwner ? 'the node that hands out' : 'a guest node'} closes its connection late`, async (t) => {
+      const { cluster, members, owner } = await startWith([1], { qos: 2, persistent: true })
+      t.after(() => cluster.stop())
+      for (const member of members) member.hasRoom = false
+      const from = cluster.node(isAtOwner ? 1 : 2)
+      const [earlier, later] = [2, 3].map((epoch) => new TestMember(7, { epoch, qos: 2, persistent: true })) as [TestMember, TestMember]
+      earlier.isQuick = false
+      const group = (await from.join(NAME, earlier)) as ClusterGroup
+      await until(() => owner.own.named(NAME)?.epochOf(7) === 2)
+      cluster.publish(2, 2)
+      await until(() => earlier.got.length === 2)
+      await cluster.node(3).join(NAME, later)
+      await until(() => owner.own.named(NAME)?.epochOf(7) === 3)
+
+      group.seat(earlier, earlier.target)
+      group.hold(7, earlier.holds(group.number))
+      group.seatAway(7, 2)
+      from.shares.left(7, earlier.clientId, new Set([group]))
+      await until(() => later.got.length === 2)
+      cluster.publish(1, 2)
+      await until(() => later.got.length === 3)
+      assert.deepEqual(later.got, range(3))
+    })
+
+  test('the last save of a closed session is refused once the broker that knew what stays with it has been replaced', async (t) => {
+    const { cluster, members, owner } = await startWith([1, 2, 3], { qos: 2, persistent: true })
+    t.after(() => cluster.stop())
+    const recordUid = owner.own.named(NAME)?.recordUid ?? 0
+    const guests = members.flatMap(({ node }) => (node === undefined || node === owner ? [] : [node]))
+    const closed = guests.map(({ id, shares }) => {
+      const session = { uid: 100 + id, epoch: 1 }
+      shares.groupOf(recordUid)?.watchDesk?.(session)
+      return { ...session, cursors: [] }
+    })
+    cluster.kill(owner.id)
+    await until(() => guests.some(({ own }) => own.named(NAME)?.stored === true))
+    assert.deepEqual(
+      await cluster.meta.service.saveCursors(closed),
+      closed.map(({ uid }) => uid),
+    )
+  })
+
   test('a node that has done with a group does not take it over when the broker that handed it out is gone', async () => {
     const { cluster, owner } = await startWith([1])
     const guest = cluster.node(owner.id === 2 ? 3 : 2)

@@ -338,12 +338,14 @@ export class TestMember implements SharingMember {
   #held: (HeldRecord & { readonly group: number })[] = []
 
   readonly uid: number
+  readonly epoch: number
   readonly qos: number
   readonly windowMax: number
   readonly persistent: boolean
 
-  constructor(uid: number, { qos = 1, windowMax = 100, persistent = false } = {}) {
+  constructor(uid: number, { epoch = 1, qos = 1, windowMax = 100, persistent = false } = {}) {
     this.uid = uid
+    this.epoch = epoch
     this.qos = qos
     this.windowMax = windowMax
     this.persistent = persistent
