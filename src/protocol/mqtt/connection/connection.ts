@@ -59,6 +59,7 @@ export interface Entrance {
 }
 
 export class Connection implements ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
+  readonly borrowsChunks = true
   readonly #context: BrokerContext
   readonly #channel: Channel
   readonly #reader: PacketReader
@@ -98,10 +99,6 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   }
 
   // ---- the channel
-
-  get borrowsChunks(): boolean {
-    return true
-  }
 
   onData(chunk: Buffer): void {
     if (this.#ended) return
