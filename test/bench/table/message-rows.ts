@@ -62,17 +62,19 @@ function fsyncMs(contenders: Contenders): number {
   return median(timesMs)
 }
 
-const threeNodes: Row = {
-  name: 'three nodes, QoS 1',
-  measure: async (contenders, seconds) => {
+/** Publishers on one node of three and subscribers on another, beside one node that has both. */
+function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures): Row {
+  const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
     const readings: Readings = new Map()
     for (const subject of ['three nodes', 'one node']) {
       const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster()
-      readings.set(subject, batchFigures(await runTraffic(contender, pairs(50, 1), seconds, subject === 'one node' ? 4 : 10)))
+      const cost = await runTraffic(contender, traffic, seconds, subject === 'one node' ? 6 : 15)
+      readings.set(subject, { ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
       await contender.stop()
     }
     return readings
-  },
+  }
+  return { name, measure }
 }
 
 const startNode = async (contenders: Contenders, config: string): Promise<Contender> =>
@@ -136,7 +138,8 @@ export const BATCH_ROWS: readonly Row[] = [
 
 /** Each starts nodes of its own. */
 export const NODE_ROWS: readonly Row[] = [
-  threeNodes,
+  clusterRow('three nodes, QoS 1', pairs(50, 1), batchFigures),
+  ...QOS.map((qos) => clusterRow(`three nodes, 200 messages a second, QoS ${qos}`, pairs(20, qos, { rate: 10 }), scatteredFigures)),
   tableRow('long table, wildcard subscriptions', undefined),
   tableRow('long table, topic settings', (filter) => `[[topic]]\nfilter = "${filter}"\nstorage = "memory"\n`),
   tableRow('long table, access rules', (filter) => `[[security.acl]]\npermission = "deny"\naction = "publish"\ntopics = ["${filter}"]\n`),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Publishers and subscribers on a broker for some seconds, and what that cost the broker. Connecting and warming up are not counted.
 import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { processorUs } from '../../cluster/process-figures.ts'
 import type { Contender } from './contenders.ts'
@@ -24,6 +25,8 @@ export interface Traffic {
 
 export interface TrafficCost {
   readonly processorUs: number
+  /** Between clients and nodes and among the nodes, with the headers of TCP and IP. */
+  readonly wireBytes: number
   readonly sent: number
   readonly received: number
   /** Never came, warm-up included. */
@@ -47,11 +50,12 @@ export async function runTraffic(contender: Contender, traffic: Traffic, seconds
   try {
     await load.connect(contender)
     await load.run(warmUpSeconds)
-    const before = { us: spentUs(), sent: load.sent, received: load.received }
+    const before = { us: spentUs(), bytes: loopbackBytes(), sent: load.sent, received: load.received }
     load.timesMs?.splice(0)
     await load.run(seconds)
     return {
       processorUs: spentUs() - before.us,
+      wireBytes: loopbackBytes() - before.bytes,
       sent: load.sent - before.sent,
       received: load.received - before.received,
       missing: load.owed,
@@ -61,6 +65,8 @@ export async function runTraffic(contender: Contender, traffic: Traffic, seconds
     load.close()
   }
 }
+
+const loopbackBytes = (): number => Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1])
 
 class Load implements Tally {
   sent = 0
