@@ -101,17 +101,8 @@ export function composeMember(
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
-  const options = {
-    node: nodeId,
-    boot: bootEpoch,
-    lives: livesOf(service, standing),
-    server,
-    client,
-    others,
-    members: conf,
-    replicas,
-    ...catalogue,
-  }
+  const own = { node: nodeId, boot: bootEpoch, server, client }
+  const options = { ...own, lives: livesOf(service, standing), others, members: conf, replicas, ...catalogue }
   const stripes: RaftGroup[] = []
   const shared = { founders, groups: stripes, options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
