@@ -39,6 +39,7 @@ export const BATCH_FLAG = {
   keys: 0x04,
   passed: 0x08,
   qosShift: 4,
+  beforeWill: 0x40,
 } as const
 
 /** Writes all of the header but the CRC. `bytes` is the whole batch. */
@@ -52,6 +53,7 @@ export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEn
     (attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
     (attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |
     (attributes & ATTRIBUTE.key ? BATCH_FLAG.keys : 0) |
+    (attributes & ATTRIBUTE.beforeWill ? BATCH_FLAG.beforeWill : 0) |
     (content.qosMax << BATCH_FLAG.qosShift)
   bytes.writeUInt16BE(content.topicCount, AT.topicCount)
   bytes.writeUInt32BE(content.recordCount, AT.recordCount)

@@ -10,6 +10,7 @@
 //   topics  := (length u16, UTF-8)*
 //
 //   flags   := bit 0: a record enters the retained view | bit 1: a record has a sequence | bit 2: a record has a key | bit 3: passed on by another node | bits 4-5: highest QoS
+//              | bit 6: a record must come before the will of its connection
 //
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
@@ -81,6 +82,11 @@ export class RecordBatch {
   /** Whether a record of it has a key. */
   get hasKeys(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.keys) !== 0
+  }
+
+  /** Whether a record of it must come before the will of its connection. */
+  get hasBeforeWill(): boolean {
+    return ((this.bytes[AT.flags] as number) & BATCH_FLAG.beforeWill) !== 0
   }
 
   /** Whether a record of it is packed. */

@@ -13,10 +13,12 @@ export const ATTRIBUTE = {
   headers: 0x0020,
   /** Has a key: what the record is about, by which it can be found among those of its topic. */
   key: 0x0040,
-  /** Says on which connection of its session it was published, for its sequence: a copy that is late must not be taken for a new message. In clusters only. */
+  /** Says on which connection of its session it was published: a copy that is late must not be taken for a new message. In clusters only. */
   epoch: 0x0080,
   /** Holds many messages (`packed-record`). Has none of the other optional fields. */
   packed: 0x0100,
+  /** Has the topic of the will of its connection, which `epoch` names, and must not be stored after that will. In clusters only. */
+  beforeWill: 0x0200,
 } as const
 
 /** Bytes of the fields that `optional` names. */

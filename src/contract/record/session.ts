@@ -46,6 +46,14 @@ export interface Will {
   readonly author?: WillAuthor | undefined
 }
 
+/** Above all packet ids, so that a will never meets a message of its session. */
+const WILL_SEQUENCE = 0x10000
+/** Delayed messages have the sequences from 2^31 on. Two epochs of one session that are so far apart have no wills at the same time. */
+const WILL_EPOCHS = 0x7fff0000
+
+/** Under which the will of the connection of that epoch is appended. */
+export const willSequenceOf = (epoch: number): number => WILL_SEQUENCE + (epoch % WILL_EPOCHS)
+
 /** 0: the session ends with the connection. EXPIRY_NEVER: it stays until it is ended. */
 export type ExpirySeconds = number
 export const EXPIRY_NEVER: ExpirySeconds = 0xffffffff

@@ -13,6 +13,7 @@ import { ControlProposals } from './control-proposals.ts'
 import { encodeMark, encodeWritten } from './control-record.ts'
 import type { EntryReader } from './entry-batches.ts'
 import type { PartialReplica } from './holding-table.ts'
+import { isLateForWill } from './late-for-will.ts'
 import { NumberedAppends, type NumberedDone } from './numbered-appends.ts'
 import { ProducerAppends } from './producer-appends.ts'
 import { RetainedMark } from './retained-mark.ts'
@@ -181,6 +182,7 @@ export class Stripe implements Proposals, AppendOwner {
       if ((verdict === 'next' || verdict === 'outOfOrder') && !this.#hasRoom(batch))
         this.#ports.clock.after(NO_ROOM_MS, () => done(NOT_LEADER))
       else if (verdict === 'next' && this.#mayBeReleased(number, batch)) later(done, NOT_LEADER)
+      else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.sequences)) this.#reject(batch, done, 'busy')
       else if (verdict === 'next') this.#appendNew(batch, this.#numbered.begin(number, done).settle, number)
       else if (typeof verdict === 'string') later(done, { kind: 'refused', reason: verdict })
       else if (verdict.kind === 'underWay') verdict.append.follow(done)

@@ -105,6 +105,7 @@ export class Publisher {
   /**
    * Takes a message whose payload is `source[start, end)`; everything is copied. `owner` is told under `tag`, unless undefined.
    * `attributes` are those of a record; which of the optional fields are read follows from them. The settings of the topic may shorten the message's life.
+   * `willEpoch`, unless 0: that of a connection after whose will the message must not be stored.
    */
   publish(
     shard: Shard,
@@ -118,6 +119,7 @@ export class Publisher {
     end: number,
     owner: PublishOwner | undefined,
     tag: number,
+    willEpoch = 0,
   ): LogId {
     let log = (attributes & ATTRIBUTE.retain) !== 0 ? shard.retained : shard.logFor(attributes & ATTRIBUTE.qosMask)
     if (log !== shard.lastLog || this.#laggards.any) log = this.#logInOrder(shard, log)
@@ -128,8 +130,9 @@ export class Publisher {
       topic = lane.builder.topic(shard.topic)
     }
     const expires = shard.messageExpiryMs !== Number.POSITIVE_INFINITY
-    const epoch = (attributes & ATTRIBUTE.sequence) === 0 ? 0 : (owner?.publishEpoch ?? 0)
-    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | (epoch === 0 ? 0 : ATTRIBUTE.epoch)
+    const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
+    const ofConnection = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
+    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | ofConnection
     const endsMs = expires ? this.#endOfLife(shard, attributes, expiryMs) : expiryMs
     lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, undefined, epoch)
     shard.lastBatch = lane.batch

@@ -118,6 +118,15 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
+    story: 'published by a takeover',
+    name: 'a-message-follows-the-will-of-its-connection',
+    rule: 'Q13',
+    file: 'src/engine/log/late-for-will.js',
+    from: 'if (!batch.hasBeforeWill)',
+    to: 'if (true)',
+  },
+  {
+    ...told,
     story: 'set forward by a day',
     name: 'a-wrong-clock-counts',
     rule: 'Q19',

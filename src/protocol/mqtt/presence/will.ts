@@ -5,13 +5,8 @@
 import type { Clock } from '#base/port/clock'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
-import type { Session, SessionKey, Will } from '#contract/record/session'
+import { type Session, type SessionKey, type Will, willSequenceOf } from '#contract/record/session'
 import type { LogSet, Publisher, Shard, ShardRouter, ShardStore } from '#messaging'
-
-/** Above all packet ids, so that a will never meets a message of its session. */
-const WILL_SEQUENCE = 0x10000
-/** Delayed messages have the sequences from 2^31 on. Two epochs of one session that are so far apart have no wills at the same time. */
-const EPOCHS = 0x7fff0000
 
 /** Whether the author of a will may publish it now, which it could when it gave it (Q22). */
 export type WillPermission = (session: SessionKey, will: Will) => boolean
@@ -93,4 +88,4 @@ export class WillPublisher {
   }
 }
 
-const sequenceOf = ({ epoch }: Session): number => WILL_SEQUENCE + (epoch % EPOCHS)
+const sequenceOf = ({ epoch }: Session): number => willSequenceOf(epoch)

@@ -113,8 +113,13 @@ function take(session: SessionCore, publish: PublishView, destination: Destinati
     publish.payloadEnd,
     traced === undefined ? owner : traced.owner,
     tag,
+    willEpochOf(session, destination),
   )
 }
+
+/** In a cluster another node may publish the will while this one still has the message. Order is promised within a topic, so only the topic of the will needs the guard. */
+const willEpochOf = ({ context, record }: SessionCore, { shard }: Destination): number =>
+  context.membership !== undefined && record.will?.topic === shard.topic ? record.epoch : 0
 
 /** Attributes of a client's message. */
 const recordAttributes = (qos: number, retain: boolean, expires: boolean, headers: boolean): number =>

@@ -24,6 +24,7 @@ export function tracePublish(
     span && {
       headers: span.traceparent === undefined ? headers : withTraceparent(headers, span.traceparent),
       owner: {
+        publishEpoch: owner?.publishEpoch ?? 0,
         published: (tag, outcome) => {
           span.end(outcome)
           owner?.published(tag, outcome)

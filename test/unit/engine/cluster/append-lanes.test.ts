@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { RpcClient } from '#contract/client/rpc'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { ATTRIBUTE, RecordBatchBuilder } from '#contract/record/record-batch'
 import { AppendLanes } from '../../../../src/engine/cluster/append-lanes.ts'
+import { Fences } from '../../../../src/engine/cluster/fences.ts'
+import type { Fence } from '../../../../src/engine/log/append-number.ts'
 import { HandClock } from '../../hand-clock.ts'
+import { settled } from '../manual-group.ts'
 
 /** When a batch was offered to a leader that refuses everything before `servesAtMs`. */
 function attemptsUntil(servesAtMs: number): readonly number[] {
@@ -35,4 +40,73 @@ test('a batch that is refused during a change of the leader is offered again wit
 
 test('a leader that goes on refusing is asked every 20 ms', () => {
   assert.deepEqual(attemptsUntil(100).slice(-4), [40, 60, 80, 100])
+})
+
+/** Node 1 of three, which leads log 3 and stores at once what it is given. The test answers what it is asked about fences. */
+function openFencedLanes(areFencedInLogs = true) {
+  const clock = new HandClock()
+  const fenced = new Map<number, number>()
+  const asked: { readonly fences: readonly Fence[]; readonly resolve: () => void; readonly reject: (error: Error) => void }[] = []
+  const stored: string[] = []
+  let tell = (): void => {}
+  const follow = (onFenced: () => void): void => {
+    tell = onFenced
+  }
+  const fences = new Fences({
+    processBoot: 1_000,
+    lives: { areFencedInLogs: () => areFencedInLogs, own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, follow },
+    members: () => [1, 2, 3],
+    send: (_leader, _log, fences) => new Promise((resolve, reject) => asked.push({ fences, resolve, reject })),
+  })
+  const lanes = new AppendLanes({} as RpcClient, clock, {
+    node: 1,
+    fences,
+    leaderOf: () => 1,
+    replicaOf: () => ({
+      appendNumbered: (_number, { topics }, done) => {
+        stored.push(...topics)
+        queueMicrotask(() => done({ kind: 'appended', basePosition: 0 }))
+      },
+    }),
+  })
+  const append = async (topic: string, attributes: number): Promise<void> => {
+    const builder = new RecordBatchBuilder()
+    builder.append(builder.topic(topic), attributes, 7, 0, 9, Buffer.alloc(0), Buffer.alloc(0), 0, 0)
+    lanes.append(3, builder.build(), () => undefined)
+    await settled()
+  }
+  const fence = (node: number): void => {
+    fenced.set(node, 1)
+    tell()
+  }
+  return { clock, fences, asked, stored, append, fence }
+}
+
+test('a will waits, with what follows it, until its log has taken all fences of members, also those that came meanwhile', async () => {
+  const { clock, fences, asked, stored, append, fence } = openFencedLanes()
+  fence(2)
+  fence(70_000)
+  await append('plain', 1)
+  await append('will', ATTRIBUTE.sequence)
+  await append('behind', 1)
+  assert.deepEqual(asked[0]?.fences, [{ node: 2, boot: fences.boot + 1 }])
+  asked[0]?.reject(new PlatformError(ERROR_CODES.notLeader, 'not yet'))
+  await settled()
+  clock.pass(20)
+  fence(3)
+  asked[1]?.resolve()
+  await settled()
+  assert.deepEqual(stored, ['plain'])
+  assert.equal(asked[2]?.fences.length, 2)
+  asked[2]?.resolve()
+  await settled()
+  await append('next will', ATTRIBUTE.sequence)
+  assert.deepEqual([stored, asked.length], [['plain', 'will', 'behind', 'next will'], 3])
+})
+
+test('beside nodes of an earlier version a node writes under the boot of its process, and gives no fences', async () => {
+  const { fences, asked, stored, append, fence } = openFencedLanes(false)
+  fence(2)
+  await append('will', ATTRIBUTE.sequence)
+  assert.deepEqual([fences.boot, stored, asked], [1_000, ['will'], []])
 })

@@ -5,7 +5,7 @@ import type { StorageType } from '#contract/client/engine-client'
 import { GROUP } from '../../../../../roles/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { Puppet } from './puppet.ts'
-import type { Stage } from './stage.ts'
+import { type Stage, StoryFailure } from './stage.ts'
 import type { BrokerStory } from './story.ts'
 
 const TOPIC = 'once'
@@ -61,6 +61,23 @@ export const LATE_STORIES: readonly BrokerStory[] = [
       home = meta.id
       mortal.comeBack()
       await stage.runFor(2 * LATE_MS)
+    },
+  },
+  {
+    name: 'a message is late, and the will of its connection was published by a takeover',
+    settings: oneLog('segment'),
+    play: async (stage) => {
+      const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
+      const listener = await listen(stage, meta)
+      const device = new Puppet(stage, 'device')
+      await device.connect(slow, { topic: TOPIC, payload: 'offline', qos: 1, retain: true })
+      await stage.act(() => (stage.random.chance(0.5) ? slow.pause(LATE_MS) : stage.cluster.peers.slow(slow.id, leader.id, LATE_MS)))
+      device.retain(TOPIC, 'online', stage.random.pick([0, 1, 2] as const))
+      await stage.runFor(50)
+      await device.connect(meta)
+      await stage.runFor(4 * LATE_MS)
+      listener.checkGot('offline')
+      if (device.acknowledged > 0) throw new StoryFailure('a message that is not stored was acknowledged')
     },
   },
   ...(['rocksdb', 'segment'] as const).map(
