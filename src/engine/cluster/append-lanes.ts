@@ -19,6 +19,8 @@ const LOOK_MS = 20
 const FIRST_RETRY_MS = 1
 /** A log without a leader for so long refuses what waits for it: publishers must not wait for ever. */
 const PATIENCE_MS = 10_000
+/** A log knows the sequence of a will for so long, and refuses by it what is late. */
+const WILL_KNOWN_MS = 60_000
 
 /** The replica that this node has of a log. */
 export interface ReplicaHere {
@@ -40,6 +42,8 @@ interface Route {
   leader: NodeId
   /** The lane is held until the log has taken the fences. */
   lacksFences: boolean
+  /** When the last batch came that may have a will. */
+  sequenceAtMs: number
   /** Until the next early look; from LOOK_MS on there is none. Begins anew when a batch is stored. */
   retryMs: number
   retry: Timer | undefined
@@ -50,7 +54,7 @@ export class AppendLanes {
   readonly #clock: Clock
   readonly #options: AppendLanesOptions
   readonly #routes = new Map<LogId, Route>()
-  /** Those in which something waits. */
+  /** Those in which something waits, or whose log lacks fences. */
   readonly #busy = new Map<LogId, Route>()
   readonly #streams = new Map<NodeId, AppendStream>()
   #timer: Timer | undefined
@@ -69,17 +73,19 @@ export class AppendLanes {
     }
     const route = this.#routes.get(log) ?? this.#newRoute(log)
     const wasEmpty = route.lane.isEmpty
+    const nowMs = this.#clock.monotonic()
     // Every will has a sequence. Like a retained value, it must not be followed by what a fenced broker has taken earlier.
-    const lacksFences = (batch.hasSequences || batch.hasRetained) && !this.#options.fences.areTakenBy(log)
-    if (lacksFences) {
-      route.lacksFences = true
-      route.lane.hold()
-    }
-    route.lane.append(batch, done, this.#clock.monotonic())
-    if (!wasEmpty && !lacksFences) return
-    this.#busy.set(log, route)
-    this.#direct(log, route)
-    this.#timer ??= this.#clock.after(LOOK_MS, this.#look)
+    if (batch.hasSequences) route.sequenceAtMs = nowMs
+    const isHeld = (batch.hasSequences || batch.hasRetained) && this.#holdForFences(log, route)
+    route.lane.append(batch, done, nowMs)
+    if (wasEmpty || isHeld) this.#attend(log, route)
+  }
+
+  /** More brokers are fenced. A will that a takeover has published may be older than the fence: its log gets the fence before it forgets the will. */
+  fenced(): void {
+    if (this.#isStopped) return
+    const sinceMs = this.#clock.monotonic() - WILL_KNOWN_MS
+    for (const [log, route] of this.#routes) if (route.sequenceAtMs >= sinceMs && this.#holdForFences(log, route)) this.#attend(log, route)
   }
 
   /** The log is gone, and all that was in it. */
@@ -105,11 +111,25 @@ export class AppendLanes {
     for (const stream of this.#streams.values()) stream.close()
   }
 
+  /** False when the log has them already. */
+  #holdForFences(log: LogId, route: Route): boolean {
+    if (this.#options.fences.areTakenBy(log)) return false
+    route.lacksFences = true
+    route.lane.hold()
+    return true
+  }
+
+  #attend(log: LogId, route: Route): void {
+    this.#busy.set(log, route)
+    this.#direct(log, route)
+    this.#timer ??= this.#clock.after(LOOK_MS, this.#look)
+  }
+
   readonly #look = (): void => {
     const tooOldMs = this.#clock.monotonic() - PATIENCE_MS
     for (const [log, route] of this.#busy) {
       route.lane.giveUp(tooOldMs, 'busy')
-      if (route.lane.isEmpty) this.#busy.delete(log)
+      if (route.lane.isEmpty && !route.lacksFences) this.#busy.delete(log)
       else this.#direct(log, route)
     }
     this.#timer = this.#busy.size === 0 || this.#isStopped ? undefined : this.#clock.after(LOOK_MS, this.#look)
@@ -155,7 +175,14 @@ export class AppendLanes {
       if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, answer)
       else this.#streamTo(leader).append(log, number, batch, answer)
     })
-    const route: Route = { lane, leader: NOBODY, lacksFences: false, retryMs: FIRST_RETRY_MS, retry: undefined }
+    const route: Route = {
+      lane,
+      leader: NOBODY,
+      lacksFences: false,
+      sequenceAtMs: Number.NEGATIVE_INFINITY,
+      retryMs: FIRST_RETRY_MS,
+      retry: undefined,
+    }
     this.#routes.set(log, route)
     return route
   }

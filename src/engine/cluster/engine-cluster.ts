@@ -100,6 +100,7 @@ export class EngineCluster {
         if (leader === node) await fenceHere(logs, log, fences)
         else await client.unary(leader, `${LOG_SERVICE}/${FENCE_CALL}`, encodeFences(log, fences), FENCE_MS_MAX)
       },
+      onMore: () => this.#lanes.fenced(),
     })
     this.#lanes = new AppendLanes(client, clock, {
       node,

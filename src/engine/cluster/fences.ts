@@ -36,6 +36,8 @@ export interface FencesOptions {
   readonly members: () => readonly NodeId[]
   /** Resolves when the leader refuses what the fences forbid. */
   readonly send: (leader: NodeId, log: LogId, fences: readonly Fence[]) => Promise<void>
+  /** There are more fences, and no log is known to have them. */
+  readonly onMore: () => void
 }
 
 export class Fences {
@@ -94,6 +96,7 @@ export class Fences {
     const concerned = members().filter((node) => lives.lastFenced(node) > 0)
     this.#fences = concerned.map((node) => ({ node, boot: LIFE_BOOTS_FROM + lives.lastFenced(node) + 1 }))
     this.#taken.clear()
+    this.#options.onMore()
   }
 }
 

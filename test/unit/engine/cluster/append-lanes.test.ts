@@ -52,11 +52,12 @@ function openFencedLanes(areFencedInLogs = true) {
   const follow = (onFenced: () => void): void => {
     tell = onFenced
   }
-  const fences = new Fences({
+  const fences: Fences = new Fences({
     processBoot: 1_000,
     lives: { areFencedInLogs: () => areFencedInLogs, own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, follow },
     members: () => [1, 2, 3],
     send: (_leader, _log, fences) => new Promise((resolve, reject) => asked.push({ fences, resolve, reject })),
+    onMore: () => lanes.fenced(),
   })
   const lanes = new AppendLanes({} as RpcClient, clock, {
     node: 1,

@@ -10,11 +10,19 @@ import type { BrokerStory } from './story.ts'
 const STATUS = 'status'
 const OFFLINE = { topic: STATUS, payload: 'offline', qos: 1, retain: true } as const
 /** Longer than it takes to fence a broker, and shorter than its batches wait for a leader. */
-const AWAY_MS = 9_000
+const CUT_MS = 9_000
+/** Longer than a log knows the sequence of a will: only the fence is left. */
+const PAUSE_MS = 70_000
 
-export const WILL_STORIES: readonly BrokerStory[] = (['stands still', 'is cut off'] as const).map(
-  (how): BrokerStory => ({
-    name: `the node of a device ${how} until it is fenced, and comes back with a message from before the will`,
+const FATES = [
+  { fate: 'is cut off until it is fenced', awayMs: CUT_MS, moves: false },
+  { fate: 'stands still until it is fenced', awayMs: PAUSE_MS, moves: false },
+  { fate: 'stands still, is fenced when the device has left it', awayMs: PAUSE_MS, moves: true },
+] as const
+
+export const WILL_STORIES: readonly BrokerStory[] = FATES.map(
+  ({ fate, awayMs, moves }): BrokerStory => ({
+    name: `the node of a device ${fate}, and comes back with a message from before the will`,
     settings: ['engine.default_storage=segment'],
     play: async (stage) => {
       const meta = must(stage.cluster.leaderOf(GROUP.metadata), 'the metadata has a leader')
@@ -22,15 +30,19 @@ export const WILL_STORIES: readonly BrokerStory[] = (['stands still', 'is cut of
       const listener = await listen(stage, 'listener', meta)
       const device = new Puppet(stage, 'device')
       await device.connect(node, OFFLINE)
-      await stage.act(() => (how === 'stands still' ? node.pause(AWAY_MS) : stage.isolate(node)))
+      device.retain(STATUS, 'starting', 1)
+      await device.gets('puback')
+      await stage.runFor(1_000)
+      await stage.act(() => (awayMs === CUT_MS ? stage.isolate(node) : node.pause(awayMs)))
       device.retain(STATUS, 'online', stage.random.pick([0, 1, 2] as const))
-      await stage.runFor(AWAY_MS - 1)
-      listener.checkGot('offline')
+      if (moves) await new Puppet(stage, 'device').connect(meta)
+      await stage.runFor(awayMs - 1)
+      listener.checkGot('starting', 'offline')
       stage.cluster.peers.heal()
       await stage.until('the node has closed the connection', () => device.isLost)
       await stage.runFor(3_000)
-      listener.checkGot('offline')
-      if (device.acknowledged > 0) throw new StoryFailure('a message that is not stored was acknowledged')
+      listener.checkGot('starting', 'offline')
+      if (device.acknowledged > 1) throw new StoryFailure('a message that is not stored was acknowledged')
       await checkRetained(stage, meta, 'offline')
 
       await device.connect(node, OFFLINE)
