@@ -5,18 +5,25 @@ import { array, bool, int16, int32, int64, list, nullableList, nullableString, s
 
 const OUTCOMES = list({ name: string, partitions: list({ index: int32, error: int16 }) })
 
+/** Kafka 4 begins at version 2. Older releases of Sarama commit with version 1, whatever the broker offers. */
 export const OFFSET_COMMIT = api(
-  { name: 'OffsetCommit', key: 8, versions: [2, 9], flexibleFrom: 8 },
+  { name: 'OffsetCommit', key: 8, versions: [1, 9], flexibleFrom: 8 },
   {
     groupId: string,
     // In a group of the consumer protocol: the epoch of the member.
     generation: int32,
     memberId: string,
     instanceId: nullableString.since(7, null),
-    retentionMs: int64.until(4, -1),
+    retentionMs: int64.between(2, 4, -1),
     topics: list({
       name: string,
-      partitions: list({ index: int32, offset: int64, leaderEpoch: int32.since(6, -1), metadata: nullableString }),
+      partitions: list({
+        index: int32,
+        offset: int64,
+        leaderEpoch: int32.since(6, -1),
+        timeMs: int64.between(1, 1, -1),
+        metadata: nullableString,
+      }),
     }),
   },
   { throttleMs: int32.since(3, 0), topics: OUTCOMES },

@@ -5,7 +5,9 @@ import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvClient } from '#contract/client/kv-client'
+import { readRequest } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
 import { decodeAssignment, encodeAssignment, encodeSubscription } from '../../../../../src/protocol/kafka/group/core/consumer-protocol.ts'
 import {
   CONSUMER_GROUP_DESCRIBE,
@@ -245,6 +247,17 @@ describe('committed offsets', () => {
     )
     const { results } = await two.call(DELETE_GROUPS, { groupIds: ['g', 'none'] })
     assert.deepEqual([results.map(({ error }) => error), await world.storedKeys()], [[0, KAFKA_ERROR.groupIdNotFound], 0])
+  })
+
+  it('are taken in version 1, which has a time for each partition and no retention', async () => {
+    const node = await (await GroupWorld.create()).node(1)
+    // Group 'g', no generation, no member; topic 't', partition 0, offset 5, no time, no metadata.
+    const bytes = Buffer.from(
+      '000167 ffffffff 0000 00000001 000174 00000001 00000000 0000000000000005 ffffffffffffffff 0000'.replaceAll(' ', ''),
+      'hex',
+    )
+    await node.call(OFFSET_COMMIT, readRequest(OFFSET_COMMIT, 1, new WireReader(bytes)), 1)
+    assert.equal(await committed(node), 5)
   })
 
   it('go with their topic', async () => {
