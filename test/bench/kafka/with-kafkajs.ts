@@ -7,10 +7,13 @@ const { CompressionTypes, Kafka, logLevel, Partitioners } = kafkajs
 
 export function withKafkajs({ brokers, topic }: Target): Library {
   const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING })
-  const run = async (consumer: Consumer, onMessage: OnMessage): Promise<Close> => {
+  const run = async (consumer: Consumer, onMessage: OnMessage, autoCommit = true): Promise<Close> => {
     await consumer.connect()
     await consumer.subscribe({ topic, fromBeginning: true })
-    await consumer.run({ eachMessage: async ({ partition, message }) => onMessage(partition, Number(message.offset), `${message.value}`) })
+    await consumer.run({
+      autoCommit,
+      eachMessage: async ({ partition, message }) => onMessage(partition, Number(message.offset), `${message.value}`),
+    })
     return () => consumer.disconnect()
   }
   return {
@@ -39,7 +42,8 @@ export function withKafkajs({ brokers, topic }: Target): Library {
       consumer.on(consumer.events.GROUP_JOIN, () => {
         for (const partition of partitions) consumer.seek({ topic, partition, offset: String(offset) })
       })
-      return run(consumer, onMessage)
+      // With `autoCommit` a seek is a commit, and what the fetcher of another node has read of the offsets before can overwrite it.
+      return run(consumer, onMessage, false)
     },
   }
 }
