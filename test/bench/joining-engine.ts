@@ -2,11 +2,13 @@
 // How long publishers wait for acknowledgements while a fourth engine joins a cluster of three and gets its part of the messages, beside what they wait before.
 //
 //   node dist/test/bench/joining-engine.js [MESSAGES A SECOND = 500] [MiB STORED BEFORE = 64]
+import assert from 'node:assert/strict'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type CtlCommand, runCtl } from '#cli'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
+import { NodeClock } from '#runtime'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
-import { done } from '../cluster/operator-command.ts'
 import { Publisher } from '../cluster/publisher.ts'
 import { RawClient } from '../cluster/raw-client.ts'
 
@@ -60,7 +62,14 @@ function tell(when: string): void {
   console.log(`${when}: ${sorted.length} acknowledgements, median ${part(0.5).toFixed(1)} ms, ${p99}, longest ${part(1).toFixed(1)} ms`)
 }
 
-/** Asks from this process: a command that is started twice a second would take half a core from the nodes. */
+/** What `robustmq ctl cluster` does, from this process: the start of a command would take a core from the nodes for a second. */
+async function give(order: CtlCommand['order']): Promise<void> {
+  const options = { file: undefined, settings: [], via: undefined, timeoutMs: 120_000, isJson: false }
+  const addresses = new Map([1, 2, 3].map((node) => [node, cluster.addressOf(node)]))
+  const links = { admin: cluster.admin.bind(cluster), setPeers: () => {} }
+  assert.ok(await runCtl({ kind: 'ctl', order, options }, addresses, links, new NodeClock(), { out: () => {}, err: console.error }))
+}
+
 async function untilLogs(count: number, isCounted: (log: MetaGroupStatus) => boolean): Promise<void> {
   while ((await cluster.status(1)).filter((group) => group.votesMax > 0 && isCounted(group)).length < count) await sleep(500)
 }
@@ -70,17 +79,20 @@ waits = []
 await sleep(BEFORE_MS)
 tell('three engines')
 waits = []
+const joiner = await cluster.spawnJoiner(4, 1)
+await joiner.untilWritten('waiting to be made a member')
+tell('while the fourth process starts on the same cores')
+waits = []
 const joinedMs = performance.now()
 const since = (): string => `${((performance.now() - joinedMs) / 1000).toFixed(0)} s`
-const joiner = await cluster.spawnJoiner(4, 1)
-await done(cluster.ctl('add', '4', cluster.addressOf(4)))
+await give({ action: 'add', node: 4, address: cluster.addressOf(4) })
 await joiner.untilReady()
-await done(cluster.ctl('promote', '4', '--timeout', '120s'))
-tell(`from the start of the fourth until it is promoted (${since()})`)
+await give({ action: 'promote', nodes: [4] })
+tell(`from its adding until it is promoted (${since()})`)
 await untilLogs(VOTES, ({ voters }) => voters.includes(4))
-tell(`from its start until it votes in its share of the logs (${since()})`)
+tell(`from its adding until it votes in its share of the logs (${since()})`)
 await untilLogs(LEADS, ({ leader }) => leader === 4)
-tell(`from its start until it leads its share too (${since()})`)
+tell(`from its adding until it leads its share too (${since()})`)
 waits = []
 await sleep(BEFORE_MS)
 tell('four engines')

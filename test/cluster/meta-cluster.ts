@@ -198,8 +198,8 @@ export class MetaCluster {
     return new RpcAdminClient(this.#operator.client, node).status()
   }
 
-  admin(node: number): RpcAdminClient {
-    return new RpcAdminClient(this.#operator.client, node)
+  admin(node: number, deadlineMs?: number): RpcAdminClient {
+    return new RpcAdminClient(this.#operator.client, node, deadlineMs)
   }
 
   /** Who leads the metadata group, as one of the nodes that answer knows. */
