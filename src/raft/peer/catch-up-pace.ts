@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Spreads over time the old entries that this node sends to learners, so that a node which joins leaves processor, disk and network to the clients. All groups share the pace
-// for one learner. What is written meanwhile comes on top, or a learner might never reach the end of a busy log.
+// for one learner. What is written meanwhile comes on top, or a learner might never reach the end of a busy log. The pace follows how busy this node is: a timer that
+// fires late has waited for the loop or for a core, and so have the clients.
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '../core/message.ts'
 
 /** For one learner, from all nodes together. */
-const BYTES_PER_MS = (32 * 1024 * 1024) / 1000
+const BYTES_PER_MS_MAX = (32 * 1024 * 1024) / 1000
+const BYTES_PER_MS_MIN = BYTES_PER_MS_MAX / 8
+/** Timers of an idle loop are up to a millisecond late, and another one for being rounded. */
+const LATE_MS = 3
+/** The pace is halved by a late timer and grows by this factor with any other: it holds where one in eight is late. */
+const GROWTH = 1.1
 /** Bounds the burst after a learner has taken nothing for a while. */
 const EXTRA_BYTES_MAX = 8 * 1024 * 1024
 
@@ -26,11 +32,12 @@ interface Line {
 }
 
 export class CatchUpPace {
-  readonly #clock: Clock
+  readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #lines = new Map<NodeId, Line>()
+  #bytesPerMs = BYTES_PER_MS_MIN
   #isStopped = false
 
-  constructor(clock: Clock) {
+  constructor(clock: Pick<Clock, 'after' | 'monotonic'>) {
     this.#clock = clock
   }
 
@@ -46,7 +53,10 @@ export class CatchUpPace {
 
   /** This node has written so many bytes of entries. */
   readonly written = (bytes: number): void => {
-    for (const line of this.#lines.values()) line.extraBytes = Math.min(line.extraBytes + bytes, EXTRA_BYTES_MAX)
+    for (const line of this.#lines.values()) {
+      line.extraBytes = Math.min(line.extraBytes + bytes, EXTRA_BYTES_MAX)
+      this.#sendExtra(line)
+    }
   }
 
   /** Drops what waits. */
@@ -62,9 +72,19 @@ export class CatchUpPace {
       this.#lines.delete(to)
       return
     }
-    line.timer = this.#clock.after((piece.bytes * piece.senders) / BYTES_PER_MS, () => this.#next(to, line))
+    const pauseMs = (piece.bytes * piece.senders) / this.#bytesPerMs
+    const dueMs = this.#clock.monotonic() + pauseMs
+    line.timer = this.#clock.after(pauseMs, () => {
+      this.#adapt(this.#clock.monotonic() - dueMs)
+      this.#next(to, line)
+    })
     piece.send()
     this.#sendExtra(line)
+  }
+
+  #adapt(lateMs: number): void {
+    const bytesPerMs = lateMs > LATE_MS ? this.#bytesPerMs / 2 : this.#bytesPerMs * GROWTH
+    this.#bytesPerMs = Math.min(BYTES_PER_MS_MAX, Math.max(BYTES_PER_MS_MIN, bytesPerMs))
   }
 
   #sendExtra(line: Line): void {

@@ -8,7 +8,9 @@ const MIB = 1024 * 1024
 
 function openPace() {
   const clock = new HandClock()
-  const pace = new CatchUpPace(clock)
+  const load = { lateMs: 0 }
+  const after = (delayMs: number, fire: () => void) => clock.after(delayMs + load.lateMs, fire)
+  const pace = new CatchUpPace({ monotonic: () => clock.monotonic(), after })
   const sentMiB = new Map<number, number>()
   /** A group that has its next piece as soon as one is sent. */
   const feed = (to: number, senders: number): void => {
@@ -18,15 +20,30 @@ function openPace() {
     }
     pace.add({ to, bytes: MIB / 4, senders, send })
   }
-  return { clock, pace, feed, sentMiB }
+  return { clock, load, pace, feed, sentMiB }
 }
 
 test('groups share 32 MiB a second for each learner, and so do the nodes that send to it', () => {
   const { clock, feed, sentMiB } = openPace()
   for (let group = 0; group < 3; group++) feed(4, 1)
   feed(5, 4)
-  clock.pass(999)
+  clock.pass(2000)
+  sentMiB.clear()
+  clock.pass(1000)
   assert.deepEqual([sentMiB.get(4), sentMiB.get(5)], [32, 8])
+})
+
+test('a node whose timers are late goes down to 4 MiB a second, and up again when they are not', () => {
+  const { clock, load, feed, sentMiB } = openPace()
+  const rateAt = (lateMs: number): number => {
+    load.lateMs = lateMs
+    clock.pass(2000)
+    sentMiB.clear()
+    clock.pass(1000)
+    return Math.round(sentMiB.get(4) ?? 0)
+  }
+  feed(4, 1)
+  assert.deepEqual([0, 4, 0].map(rateAt), [32, 4, 32])
 })
 
 test('a learner gains on a log that is written faster than the pace', () => {
