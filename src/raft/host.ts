@@ -29,7 +29,8 @@ import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { beginLogAt, bootstrapWrite, checkFits, newGroup, newReplicatedGroup } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
 
-export type RaftHostPorts = Pick<Ports, 'clock' | 'metrics' | 'logger' | 'crash' | 'probe' | 'random' | 'disk'>
+export type RaftHostPorts = Pick<Ports, 'clock' | 'metrics' | 'logger' | 'crash' | 'probe' | 'random' | 'disk'> &
+  Partial<Pick<Ports, 'memory'>>
 
 /** 'durable': acknowledged only after an fsync. 'retained': the same, and kept until its state machines give it up. 'ephemeral': lost when the process ends. */
 export type StoreKind = 'durable' | 'retained' | 'ephemeral'
@@ -351,7 +352,12 @@ export class RaftHost implements Component {
 
   #lane(name: string, store: LogStore, bytesMax: number): Lane {
     const { writeBytesMax } = this.#limits
-    const onWritten = name === 'ephemeral' ? undefined : this.#hub?.pace.written
+    const onWritten = (bytes: number): void => {
+      if (this.#hub === undefined) return
+      // Entries that come from other nodes, or go there, pass through several buffers.
+      this.#ports.memory?.noteBulk?.(bytes)
+      if (name !== 'ephemeral') this.#hub.pace.written(bytes)
+    }
     return new Lane(store, this.#ports, { name, bytesMax, writeBytesMax, onWritten, crash: (reason) => this.#crash(reason) })
   }
 
