@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One class of frames to one peer: a bounded queue, and a stream that is opened again whenever it breaks. The connection is its own, so that
 // nothing of another class is ever ahead of a frame in a socket (R17).
-import type { ClientDuplexStream, StatusObject } from '@grpc/grpc-js'
 import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,11 +8,13 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Backoff } from './backoff.ts'
 import type { GrpcLink } from './grpc-link.ts'
 import { encodeFrames } from './peer-codec.ts'
-import { failureOf } from './status.ts'
+import type { CallerWire } from './wire/wire.ts'
+
+export const FRAMES_CALL = 'Peer/Frames'
 
 /** Frames that wait are packed into messages of about this size. */
 const MESSAGE_BYTES = 256 * 1024
-/** Handed to gRPC and not yet taken by the socket: the rest waits here, where it is bounded and can be packed. */
+/** Handed to the wire and not yet gone: the rest waits here, where it is bounded and can be packed. */
 const WRITTEN_BYTES_MAX = 1024 * 1024
 
 export interface FrameSenderOptions {
@@ -35,9 +36,9 @@ export class FrameSender {
   #writtenBytes = 0
   #isFlushing = false
   /** The last one that was begun. */
-  #opening: ClientDuplexStream<Buffer, Buffer> | undefined
+  #opening: CallerWire | undefined
   /** The same, while the peer takes frames. */
-  #stream: ClientDuplexStream<Buffer, Buffer> | undefined
+  #stream: CallerWire | undefined
   /** The incarnation that the last stream went to. */
   #bootEpoch: number | undefined
   #retry: Timer | undefined
@@ -72,13 +73,11 @@ export class FrameSender {
   }
 
   #open(): void {
-    this.#options.connect().then(
-      (link) => this.#accept(link),
-      (error: unknown) => this.#fail(error),
-    )
+    this.#connect().catch((error: unknown) => this.#fail(error))
   }
 
-  #accept(link: GrpcLink): void {
+  async #connect(): Promise<void> {
+    const link = await this.#options.connect()
     if (this.#isClosed) {
       link.close()
       return
@@ -86,28 +85,33 @@ export class FrameSender {
     // What was meant for an incarnation that is no more is not for its successor (M4).
     if (this.#bootEpoch !== undefined && this.#bootEpoch !== link.peer.bootEpoch && this.#drop()) this.#options.onLoss()
     this.#bootEpoch = link.peer.bootEpoch
-    const stream = link.stream('Peer/Frames')
-    stream.once('metadata', () => {
-      if (this.#isClosed) return
-      this.#backoff.reset()
-      this.#writtenBytes = 0
-      this.#stream = stream
-      this.#flush()
+    const wire = await link.wire(FRAMES_CALL)
+    if (this.#isClosed) wire.cancel()
+    else this.#begin(wire)
+  }
+
+  #begin(wire: CallerWire): void {
+    this.#opening = wire
+    wire.listen({
+      onAccepted: () => {
+        this.#backoff.reset()
+        this.#writtenBytes = 0
+        this.#stream = wire
+        this.#flush()
+      },
+      onMessage: () => undefined,
+      onEnd: () => {
+        wire.cancel()
+        this.#fail(new PlatformError(ERROR_CODES.unreachable, 'the other node ended the stream of frames'))
+      },
+      onBreak: (error) => this.#fail(error),
     })
-    // The end, however it came, is told as the status. The same is also told as an error, which must have a listener.
-    stream.on('error', () => undefined)
-    stream.once('status', (status: StatusObject) => {
-      link.close()
-      this.#stream = undefined
-      this.#fail(failureOf(status) ?? new PlatformError(ERROR_CODES.unreachable, `the stream of frames broke: ${status.details}`))
-    })
-    stream.resume()
-    this.#opening = stream
   }
 
   #fail(error: unknown): void {
     if (this.#isClosed) return
     if (!isPlatformError(error)) throw error
+    this.#stream = undefined
     this.#drop()
     this.#options.onLoss()
     this.#options.onFailure(error)
@@ -132,7 +136,7 @@ export class FrameSender {
     }
   }
 
-  #written(stream: ClientDuplexStream<Buffer, Buffer>, bytes: number): void {
+  #written(stream: CallerWire, bytes: number): void {
     if (this.#stream !== stream) return
     this.#writtenBytes -= bytes
     if (!this.#isFlushing) this.#flush()

@@ -9,7 +9,7 @@ import type { DuplexListener, RpcClient, RpcDuplex, RpcStream, RpcStreamHandler 
 import { DuplexStream } from './duplex/duplex-stream.ts'
 import { deadline, type GrpcLink } from './grpc-link.ts'
 import type { GrpcPool } from './grpc-pool.ts'
-import { failureOf, isUnauthenticated } from './status.ts'
+import { brokenStream, failureOf, isUnauthenticated, refusalOf } from './status.ts'
 
 export class GrpcClient implements RpcClient {
   readonly #pool: GrpcPool
@@ -49,21 +49,14 @@ export class GrpcClient implements RpcClient {
   duplex(to: NodeId, call: string, listener: DuplexListener): RpcDuplex {
     const stream = new DuplexStream(this.#pool.clock, this.#pool.messageBytesMax)
     stream.listen(listener)
-    const begin = (link: GrpcLink): void => {
-      const wire = link.stream(call)
-      // A failure is told as the status. The same is also told as an error, which must have a listener.
-      wire.on('error', () => undefined)
-      wire.once('status', (status: StatusObject) => {
-        link.close()
-        // What was written before a regular end may still wait for its reader.
-        if (status.code !== GRPC.OK) stream.break(refusal(to, call, status) ?? broken(to, call, status))
-      })
-      stream.begin(wire)
-    }
-    this.#pool.streamLink(to).then(begin, (error: unknown) => {
-      if (!isPlatformError(error)) throw error
-      stream.break(error)
-    })
+    const wired = this.#pool.streamLink(to).then((link) => link.wire(call))
+    wired.then(
+      (wire) => stream.begin(wire),
+      (error: unknown) => {
+        if (!isPlatformError(error)) throw error
+        stream.break(error)
+      },
+    )
     return stream
   }
 
@@ -83,7 +76,7 @@ export class GrpcClient implements RpcClient {
   }
 
   #failure(to: NodeId, link: GrpcLink, call: string, status: StatusObject): PlatformError {
-    const failure = refusal(to, call, status)
+    const failure = refusalOf(to, call, status)
     if (failure !== undefined) return failure
     if (isBroken(status)) this.#pool.discard(to, link)
     const detail = { node: to, call }
@@ -94,18 +87,9 @@ export class GrpcClient implements RpcClient {
     const failure = failureOf(status)
     if (failure !== undefined) return failure
     if (isBroken(status)) this.#pool.discard(to, link)
-    return broken(to, call, status)
+    return brokenStream(to, call, status.details)
   }
 }
-
-/** The other node has answered, though with a failure. */
-function refusal(to: NodeId, call: string, status: StatusObject): PlatformError | undefined {
-  if (status.code !== GRPC.UNIMPLEMENTED) return failureOf(status)
-  return failureOf(status) ?? new PlatformError(ERROR_CODES.notReady, `node ${to} does not serve ${call}`, { detail: { node: to, call } })
-}
-
-const broken = (to: NodeId, call: string, { details }: StatusObject): PlatformError =>
-  new PlatformError(ERROR_CODES.unreachable, `the stream ${call} of node ${to} broke: ${details}`, { detail: { node: to, call } })
 
 const isBroken = (status: StatusObject): boolean => status.code === GRPC.UNAVAILABLE || isUnauthenticated(status)
 

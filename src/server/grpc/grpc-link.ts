@@ -19,9 +19,14 @@ import { asIs, NO_BYTES, pathOf } from './grpc-call.ts'
 import { type ClusterProtection, channelCredentials, channelOptions } from './grpc-options.ts'
 import { decodeHello, decodeSealed, encodeHello, type Hello } from './peer-codec.ts'
 import { type PeerRegistry, refusal } from './peer-registry.ts'
+import { SOCKETS_PROTOCOL } from './protocol-version.ts'
 import { HELLO_KEY, metadataOf, NONCE_BYTES, PROOF_KEY } from './reception.ts'
-import { isSeal, sealOfCalled, sealOfCaller } from './seal.ts'
-import { failureOf } from './status.ts'
+import { isSeal, sealOfCalled, sealOfCaller, sealOfSocket } from './seal.ts'
+import { brokenStream, failureOf, refusalOf } from './status.ts'
+import { GrpcCallerWire } from './wire/grpc-wire.ts'
+import { greet } from './wire/socket-greeting.ts'
+import { SocketWire } from './wire/socket-wire.ts'
+import type { CallerWire } from './wire/wire.ts'
 
 /** For each of the two steps of a meeting, the first of which includes the connection itself. */
 const MEETING_MS = 5000
@@ -37,11 +42,16 @@ export interface LinkOptions {
   readonly messageBytesMax: number
 }
 
+/** Opens a socket to the same process. Resolves with undefined when that does not work. */
+type OpenSocket = (call: string) => Promise<CallerWire | undefined>
+
 export class GrpcLink {
   /** Who answers. */
   readonly peer: RpcPeer
   readonly #client: Client
   readonly #metadata: Metadata
+  /** Undefined for a node of a release that takes no sockets. */
+  readonly #openSocket: OpenSocket | undefined
   #isClosed = false
 
   /** Rejects with `unreachable`, or with `refusedByPeer` whichever side refuses. */
@@ -50,18 +60,24 @@ export class GrpcLink {
     const client = new Client(address, channelCredentials(protection), channelOptions(messageBytesMax, to, protection))
     let isMet = false
     try {
-      const { called, proof } = await meet(ports, registry, client, to, address, protection)
+      const { called, proof, ticket } = await meet(ports, registry, client, to, address, protection)
       isMet = true
       const metadata = metadataOf(PROOF_KEY, proof)
-      await unary(client, 'Peer/Prove', NO_BYTES, metadata, { deadline: deadline(ports.clock, MEETING_MS) })
-      return new GrpcLink(client, metadata, { nodeId: called.node, bootEpoch: called.boot })
+      const reached = await prove(ports.clock, client, metadata)
+      const openSocket: OpenSocket = async (call) => {
+        const socket = await greet(ports.clock, { node: to, address: reached, tls: protection.tls }, { ticket, call })
+        return socket && new SocketWire(socket, ports.clock, { messageBytesMax, broken: (reason) => brokenStream(to, call, reason) })
+      }
+      const peer = { nodeId: called.node, bootEpoch: called.boot }
+      return new GrpcLink(client, metadata, peer, registry.protocolWith(called) >= SOCKETS_PROTOCOL ? openSocket : undefined)
     } catch (error) {
       client.close()
       throw isPlatformError(error) ? error : openFailure(to, address, error as ServiceError, isMet)
     }
   }
 
-  private constructor(client: Client, metadata: Metadata, peer: RpcPeer) {
+  private constructor(client: Client, metadata: Metadata, peer: RpcPeer, openSocket: OpenSocket | undefined) {
+    this.#openSocket = openSocket
     this.#client = client
     this.#metadata = metadata
     this.peer = peer
@@ -83,6 +99,18 @@ export class GrpcLink {
   stream(call: string): ClientDuplexStream<Buffer, Buffer> {
     this.#requireOpen()
     return this.#client.makeBidiStreamRequest(pathOf(call), asIs, asIs, this.#metadata)
+  }
+
+  /** Gives the link up for one stream that lasts. Where no socket comes through, as behind a proxy of HTTP/2, gRPC carries the stream. */
+  async wire(call: string): Promise<CallerWire> {
+    const { nodeId } = this.peer
+    const wire = await this.#openSocket?.(call)
+    if (wire !== undefined) {
+      this.close()
+      return wire
+    }
+    const stream = this.stream(call).once('status', () => this.close())
+    return new GrpcCallerWire(stream, (status) => refusalOf(nodeId, call, status) ?? brokenStream(nodeId, call, status.details))
   }
 
   /** Calls and streams that are under way go on: whoever has begun them ends them. */
@@ -117,6 +145,7 @@ export const deadline = (clock: Clock, durationMs: number): Date => new Date(clo
 interface Met {
   readonly called: Hello
   readonly proof: Buffer
+  readonly ticket: Buffer
 }
 
 async function meet(
@@ -138,7 +167,17 @@ async function meet(
   if (!isSeal(sealOfCalled(secret, own, hello), seal))
     throw refusal('secret', `node ${to} (${address}) does not have the secret of the cluster: set the same cluster.secret on all nodes`)
   await registry.admit(called)
-  return { called, proof: sealOfCaller(secret, own, hello) }
+  return { called, proof: sealOfCaller(secret, own, hello), ticket: sealOfSocket(secret, own, hello) }
+}
+
+/** Resolves with the 'ip:port' that has answered: a name may stand for several. */
+function prove(clock: Clock, client: Client, metadata: Metadata): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const options = { deadline: deadline(clock, MEETING_MS) }
+    const call = client.makeUnaryRequest(pathOf('Peer/Prove'), asIs, asIs, NO_BYTES, metadata, options, (error) =>
+      error === null ? resolve(call.getPeer()) : reject(error),
+    )
+  })
 }
 
 /** Before the meeting it is not known who answers: whatever they say, it is no more than that this node was not let in. */

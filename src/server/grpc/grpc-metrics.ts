@@ -12,6 +12,8 @@ export class GrpcMetrics {
   /** Calls of those, streams included, and calls that ended with a failure. */
   readonly calls: Counter
   readonly failures: Counter
+  /** Of these calls the streams that have a socket of their own. */
+  readonly sockets: Counter
   /** Streams of frames from other nodes that are open. */
   streams = 0
   readonly #metrics: Metrics
@@ -26,6 +28,7 @@ export class GrpcMetrics {
     this.admitted = metrics.counter('robustmq_grpc_admitted_total', 'Connections of nodes and operators that were taken in.')
     this.calls = metrics.counter('robustmq_grpc_calls_total', 'Calls of nodes and operators, streams included.')
     this.failures = metrics.counter('robustmq_grpc_call_failures_total', 'Calls of nodes and operators that ended with a failure.')
+    this.sockets = metrics.counter('robustmq_grpc_socket_streams_total', 'Streams of other nodes that came on a socket of their own.')
     this.#refused = new Map(
       REFUSAL_REASONS.map((reason) => [
         reason,

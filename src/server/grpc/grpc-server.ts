@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The one port on which a node hears the others. It serves calls by their path; who may call is the reception's. Every handler is given the
 // call before anything of its message is read, so that nobody who was not taken in can make this node collect bytes.
+import type { Http2SecureServer } from 'node:http2'
+import type { Socket } from 'node:net'
 import { Server } from '@grpc/grpc-js'
 import { isLoopback, joinAddress, listenError } from '#base/address'
 import { assert } from '#base/assert'
@@ -15,10 +17,14 @@ import { DuplexStream } from './duplex/duplex-stream.ts'
 import { asIs, NO_BYTES, pathOf, type ServerCall } from './grpc-call.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import { type ClusterProtection, serverCredentials, serverOptions, WINDOW_BYTES } from './grpc-options.ts'
+import { http2ServersOf, widenWindows } from './http2-servers.ts'
 import { type PeerRegistry, refusalReasonOf } from './peer-registry.ts'
 import { binary, isNode, type Reception, type Session } from './reception.ts'
-import { CallFailure, unauthenticated } from './status.ts'
-import { widenWindows } from './wide-windows.ts'
+import { brokenStream, CallFailure, toldFailure, unauthenticated } from './status.ts'
+import { GrpcServedWire } from './wire/grpc-wire.ts'
+import { type Greeting, SocketDoor } from './wire/socket-greeting.ts'
+import { SocketWire } from './wire/socket-wire.ts'
+import type { ServedWire } from './wire/wire.ts'
 
 export interface GrpcServerOptions {
   readonly host: string
@@ -31,6 +37,9 @@ export interface GrpcServerOptions {
   readonly readTls?: () => Promise<ClusterTls | undefined>
 }
 
+/** May throw, which fails the wire. */
+type WireHandler = (wire: ServedWire, session: Session) => void
+
 export class GrpcServer implements Component, RpcServer {
   readonly name = 'grpc'
   readonly #clock: Clock
@@ -40,6 +49,8 @@ export class GrpcServer implements Component, RpcServer {
   readonly #metrics: GrpcMetrics
   readonly #certificates: Certificates | undefined
   readonly #server: Server
+  readonly #door: SocketDoor
+  readonly #wireHandlers = new Map<string, WireHandler>()
   #address: string | undefined
 
   constructor(
@@ -63,6 +74,7 @@ export class GrpcServer implements Component, RpcServer {
     this.#metrics = metrics
     this.#certificates = certificates
     this.#server = new Server(serverOptions(options.messageBytesMax))
+    this.#door = new SocketDoor(clock, (greeting) => this.#admit(greeting))
     this.#serveMeetings(registry)
   }
 
@@ -75,7 +87,23 @@ export class GrpcServer implements Component, RpcServer {
     for (const [method, handler] of unary) this.handle(`${name}/${method}`, (call, session) => this.#serveUnary(handler, call, session))
     for (const [method, handler] of serverStream)
       this.handle(`${name}/${method}`, (call, session) => this.#serveStream(handler, call, session))
-    for (const [method, handler] of duplex) this.handle(`${name}/${method}`, (call, session) => this.#serveDuplex(handler, call, session))
+    for (const [method, handler] of duplex)
+      this.handleWire(`${name}/${method}`, (wire, session) => this.#serveDuplex(handler, wire, session))
+  }
+
+  /** Serves a stream that lasts, on a socket or as a call, of nodes and operators that were taken in. */
+  handleWire(call: string, serve: WireHandler): void {
+    const guarded: WireHandler = (wire, session) => {
+      try {
+        serve(wire, session)
+      } catch (error) {
+        this.failWire(call, wire, error)
+      }
+    }
+    this.handle(call, (served, session) =>
+      guarded(new GrpcServedWire(served, (reason) => brokenStream(session.peer.nodeId, call, reason)), session),
+    )
+    this.#wireHandlers.set(call, guarded)
   }
 
   /** Serves calls of nodes and operators that were taken in. */
@@ -95,7 +123,7 @@ export class GrpcServer implements Component, RpcServer {
   handleOfNodes(call: string, serve: (call: ServerCall, session: Session) => void): void {
     this.handle(call, (served, session) => {
       if (isNode(session)) serve(served, session)
-      else this.fail(served, new PlatformError(ERROR_CODES.invalid, `${call} is for nodes of the cluster only`))
+      else this.fail(served, forNodesOnly(call))
     })
   }
 
@@ -109,12 +137,14 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  /** Ends a call with a failure. What is no PlatformError is a bug, and is told here only. */
   fail(call: ServerCall, error: unknown): void {
-    this.#metrics.failures.add(1)
-    if (!isPlatformError(error))
-      this.#logger.log('error', 'a call of another node failed', { call: call.getPath(), error: messageOf(error) })
+    this.#noteFailure(call.getPath(), error)
     call.emit('error', new CallFailure(error))
+  }
+
+  failWire(call: string, wire: ServedWire, error: unknown): void {
+    this.#noteFailure(pathOf(call), error)
+    wire.fail(toldFailure(error))
   }
 
   /** Rejects with addressInUse, or with configInvalid. */
@@ -128,7 +158,11 @@ export class GrpcServer implements Component, RpcServer {
           reject(listenError(address, Object.assign(error, { code })))
           return
         }
-        widenWindows(this.#server, WINDOW_BYTES)
+        for (const http2 of http2ServersOf(this.#server)) {
+          widenWindows(http2, WINDOW_BYTES)
+          if (this.#certificates === undefined) this.#door.standBefore(http2)
+          else this.#door.standBehind(http2 as Http2SecureServer)
+        }
         this.#address = joinAddress(host, bound)
         resolve()
       })
@@ -144,7 +178,25 @@ export class GrpcServer implements Component, RpcServer {
   /** Ends all connections: callers learn that the outcome of what is under way is unknown. */
   stop(): Promise<void> {
     this.#server.forceShutdown()
+    this.#door.close()
     return Promise.resolve()
+  }
+
+  /** What is no PlatformError is a bug, and is told here only. */
+  #noteFailure(path: string, error: unknown): void {
+    this.#metrics.failures.add(1)
+    if (!isPlatformError(error)) this.#logger.log('error', 'a call of another node failed', { call: path, error: messageOf(error) })
+  }
+
+  /** A caller whose socket is refused makes the call by gRPC, and learns there what is wrong. */
+  #admit({ ticket, call }: Greeting): ((socket: Socket) => void) | undefined {
+    const session = this.#reception.redeem(ticket)
+    const serve = this.#wireHandlers.get(call)
+    if (session === undefined || serve === undefined) return undefined
+    this.#metrics.calls.add(1)
+    this.#metrics.sockets.add(1)
+    const broken = (reason: string): PlatformError => brokenStream(session.peer.nodeId, call, reason)
+    return (socket) => serve(new SocketWire(socket, this.#clock, { messageBytesMax: this.#options.messageBytesMax, broken }), session)
   }
 
   #register(call: string, serve: (call: ServerCall) => void): void {
@@ -211,19 +263,15 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  #serveDuplex(handler: DuplexHandler, call: ServerCall, { peer }: Session): void {
+  #serveDuplex(handler: DuplexHandler, wire: ServedWire, { peer }: Session): void {
     const stream = new DuplexStream(this.#clock, this.#options.messageBytesMax)
-    try {
-      stream.listen(handler(stream, peer))
-    } catch (error) {
-      this.fail(call, error)
-      return
-    }
-    const text = `the connection to node ${peer.nodeId} broke`
-    call.on('cancelled', () => stream.break(new PlatformError(ERROR_CODES.unreachable, text, { detail: { node: peer.nodeId } })))
-    stream.begin(call)
+    stream.listen(handler(stream, peer))
+    stream.begin(wire)
   }
 }
+
+export const forNodesOnly = (call: string): PlatformError =>
+  new PlatformError(ERROR_CODES.invalid, `${call} is for nodes of the cluster only`)
 
 function reply(call: ServerCall, answer: Buffer): void {
   call.write(answer)

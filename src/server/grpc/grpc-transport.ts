@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The transport of consensus over gRPC: a connection for each peer and class of traffic, and one for each snapshot (M3). It is the port's
+// The transport of consensus: a connection for each peer and class of traffic, and one for each snapshot (M3). It is the port's
 // implementation; what carries the bytes is in frame-sender.ts and snapshot-stream.ts.
 import { Metadata } from '@grpc/grpc-js'
 import { assert } from '#base/assert'
@@ -7,15 +7,16 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
-import { FrameSender } from './frame-sender.ts'
+import { FRAMES_CALL, FrameSender } from './frame-sender.ts'
 import type { ServerCall } from './grpc-call.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import type { GrpcPool } from './grpc-pool.ts'
-import type { GrpcServer } from './grpc-server.ts'
+import { forNodesOnly, type GrpcServer } from './grpc-server.ts'
 import { Guests } from './guests.ts'
 import { decodeFrames } from './peer-codec.ts'
-import type { Reception, Session } from './reception.ts'
+import { isNode, type Reception, type Session } from './reception.ts'
 import { receiveSnapshot, sendSnapshot } from './snapshot-stream.ts'
+import type { ServedWire } from './wire/wire.ts'
 
 /** What waits for one peer. A vote that is late is of no use; entries are read again from the log when they were dropped. */
 const QUEUE_BYTES_MAX: Readonly<Record<TrafficClass, number>> = { control: 4 * 1024 * 1024, append: 16 * 1024 * 1024 }
@@ -46,7 +47,7 @@ export class GrpcTransport implements PeerTransport {
     this.#reception = reception
     this.#pool = pool
     this.#metrics = metrics
-    server.handleOfNodes('Peer/Frames', (call, session) => this.#receiveFrames(call, session))
+    server.handleWire(FRAMES_CALL, (wire, session) => this.#receiveFrames(wire, session))
     server.handleOfNodes('Peer/Snapshot', (call, session) => void this.#receiveSnapshot(call, session))
   }
 
@@ -125,39 +126,35 @@ export class GrpcTransport implements PeerTransport {
     })
   }
 
-  #receiveFrames(call: ServerCall, session: Session): void {
-    if (this.#handler === undefined) {
-      this.#server.fail(call, notReady())
-      return
-    }
-    this.#hear(call, session)
-    // Tells the sender that its frames are wanted.
-    call.sendMetadata(new Metadata())
-    call.on('data', (message: Buffer) => {
-      if (call.writableEnded) return
-      try {
-        this.#deliver(message, session)
-      } catch (error) {
-        // The peer, not this node, has done wrong: its stream is over. Anything else is a bug.
-        if (!isPlatformError(error)) throw error
-        this.#logger.log('warn', 'closed a stream of another node', { node: session.peer.nodeId, reason: messageOf(error) })
-        this.#server.fail(call, error)
-      }
-    })
-    call.on('end', () => call.end())
-  }
-
-  #hear(call: ServerCall, { peer, address }: Session): void {
+  #receiveFrames(wire: ServedWire, session: Session): void {
+    if (!isNode(session)) throw forNodesOnly(FRAMES_CALL)
+    if (this.#handler === undefined) throw notReady()
+    const { peer, address } = session
     const leave = address === '' ? undefined : this.#guests.enter(peer.nodeId, address)
     this.#metrics.streams++
-    let isOver = false
-    const end = (): void => {
-      if (isOver) return
-      isOver = true
+    const over = (): void => {
       this.#metrics.streams--
       leave?.()
     }
-    for (const event of ['end', 'cancelled', 'error', 'close']) call.once(event, end)
+    wire.listen({
+      onMessage: (message) => {
+        try {
+          this.#deliver(message, session)
+        } catch (error) {
+          // The peer, not this node, has done wrong: its stream is over. Anything else is a bug.
+          if (!isPlatformError(error)) throw error
+          this.#logger.log('warn', 'closed a stream of another node', { node: peer.nodeId, reason: messageOf(error) })
+          this.#server.failWire(FRAMES_CALL, wire, error)
+          over()
+        }
+      },
+      onEnd: () => {
+        wire.end()
+        over()
+      },
+      onBreak: over,
+    })
+    wire.accept()
   }
 
   #deliver(message: Buffer, session: Session): void {

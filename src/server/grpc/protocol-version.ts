@@ -12,7 +12,10 @@ export interface ProtocolRange {
  * `max` rises by one with the first change that the release before does not understand; `min` follows when that release is not to be met any more, at
  * the earliest one release later.
  */
-export const PROTOCOL: ProtocolRange = Object.freeze({ min: 1, max: 1 })
+export const PROTOCOL: ProtocolRange = Object.freeze({ min: 1, max: 2 })
+
+/** From this version on, a stream that lasts may have a socket of its own. */
+export const SOCKETS_PROTOCOL = 2
 
 /** Undefined when there is none. */
 export function highestCommon(some: ProtocolRange, others: ProtocolRange): number | undefined {

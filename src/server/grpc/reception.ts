@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Who is at the other end of the connections that this node has accepted. A peer meets, then proves that it has the secret; from then on every
-// call of that connection carries the proof. A connection is its address: nobody else can have it while it lasts.
+// call of that connection carries the proof. A connection is its address: nobody else can have it while it lasts. One socket may join it, by a ticket.
 import { checkServerIdentity } from 'node:tls'
 import { Metadata } from '@grpc/grpc-js'
 import { messageOf, type PlatformError } from '#base/error'
@@ -10,7 +10,7 @@ import type { ServerCall } from './grpc-call.ts'
 import { type ClusterProtection, certificateName } from './grpc-options.ts'
 import { decodeHello, encodeHello, encodeSealed, type Hello } from './peer-codec.ts'
 import { type PeerRegistry, refusal } from './peer-registry.ts'
-import { isSeal, sealOfCalled, sealOfCaller } from './seal.ts'
+import { isSeal, sealOfCalled, sealOfCaller, sealOfSocket } from './seal.ts'
 
 export const HELLO_KEY = 'robustmq-hello-bin'
 export const PROOF_KEY = 'robustmq-proof-bin'
@@ -28,6 +28,7 @@ export const isNode = ({ peer }: Session): boolean => peer.nodeId !== OPERATOR.n
 interface Meeting {
   readonly hello: Hello
   readonly proof: Buffer
+  readonly ticket: Buffer
 }
 
 /** A connection of a peer that was taken in. */
@@ -47,6 +48,8 @@ export class Reception {
   /** By the address of the other end. */
   readonly #meetings = new Map<string, Meeting>()
   readonly #sessions = new Map<string, Session>()
+  /** By the tickets that have not been shown. */
+  readonly #tickets = new Map<string, Session>()
 
   constructor(random: Random, registry: PeerRegistry, protection: ClusterProtection) {
     this.#random = random
@@ -63,7 +66,8 @@ export class Reception {
     if (objection !== undefined) throw objection
     const own = encodeHello(this.#registry.hello(hello.node, this.#random.bytes(NONCE_BYTES)))
     const { secret } = this.#protection
-    keep(this.#meetings, address, { hello, proof: sealOfCaller(secret, given, own) }, MEETINGS_MAX)
+    const meeting = { hello, proof: sealOfCaller(secret, given, own), ticket: sealOfSocket(secret, given, own) }
+    keep(this.#meetings, address, meeting, MEETINGS_MAX)
     return encodeSealed({ hello: own, seal: sealOfCalled(secret, given, own) })
   }
 
@@ -74,10 +78,20 @@ export class Reception {
     this.#meetings.delete(address)
     if (meeting === undefined || !isSeal(meeting.proof, callerProof(call)))
       throw refusal('secret', `${address} does not have the secret of the cluster: set the same cluster.secret on all nodes`)
-    const { hello, proof } = meeting
+    const { hello, proof, ticket } = meeting
     await this.#registry.admit(hello)
     const peer = hello.isOperator ? OPERATOR : { nodeId: hello.node, bootEpoch: hello.boot }
-    keep(this.#sessions, address, { peer, proof, address: hello.address, protocol: this.#registry.protocolWith(hello) }, SESSIONS_MAX)
+    const session = { peer, proof, address: hello.address, protocol: this.#registry.protocolWith(hello) }
+    keep(this.#sessions, address, session, SESSIONS_MAX)
+    keep(this.#tickets, ticket.toString('hex'), session, SESSIONS_MAX)
+  }
+
+  /** The session that a socket belongs to; undefined as for a call. A ticket holds once, so that it is of no use to anybody who has seen it. */
+  redeem(ticket: Buffer): Session | undefined {
+    const key = ticket.toString('hex')
+    const session = this.#tickets.get(key)
+    this.#tickets.delete(key)
+    return session !== undefined && this.isNewest(session) ? session : undefined
   }
 
   /** Undefined for a call that does not come from a peer that was taken in, or from one that has started again since. */

@@ -9,6 +9,9 @@ export const sealOfCalled = (secret: string, caller: Buffer, called: Buffer): Bu
 /** Made by the caller: with it, every call of the connection shows that it comes from the same node. */
 export const sealOfCaller = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'caller', caller, called)
 
+/** Made by the caller, and shown once: by a socket that is to belong to this meeting. */
+export const sealOfSocket = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'socket', caller, called)
+
 /** In constant time. */
 export const isSeal = (expected: Buffer, given: Buffer): boolean => expected.length === given.length && timingSafeEqual(expected, given)
 

@@ -4,6 +4,7 @@
 import { status as GRPC, Metadata, type StatusObject } from '@grpc/grpc-js'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
 
 /** The one table of codes and statuses. */
 const STATUS: Readonly<Record<keyof typeof ERROR_CODES, GRPC>> = Object.freeze({
@@ -48,6 +49,10 @@ const REASON_KEY = 'robustmq-reason'
 /** Headers are bounded, and the words of an error are not. */
 const DETAILS_CHARACTERS_MAX = 1024
 
+/** What is thrown and is no PlatformError is a bug of the service: its words stay on this side. */
+export const toldFailure = (cause: unknown): PlatformError =>
+  isPlatformError(cause) ? cause : new PlatformError(ERROR_CODES.internal, 'the other node failed; its log says how')
+
 /** What ends a call of the server. It is an Error because a stream takes its end as one. */
 export class CallFailure extends Error {
   override readonly name = 'CallFailure'
@@ -55,9 +60,8 @@ export class CallFailure extends Error {
   readonly details: string
   readonly metadata = new Metadata()
 
-  /** What is thrown and is no PlatformError is a bug of the service: its words stay on this side. */
   constructor(cause: unknown) {
-    const failure = isPlatformError(cause) ? cause : new PlatformError(ERROR_CODES.internal, 'the other node failed; its log says how')
+    const failure = toldFailure(cause)
     super(failure.message, { cause })
     this.code = STATUS_OF.get(failure.code) ?? GRPC.INTERNAL
     // The other half of a pair that was cut apart cannot be encoded.
@@ -70,8 +74,21 @@ export class CallFailure extends Error {
   }
 }
 
-/** As another node has named it. A code that this program does not know is a bug to it. */
-export const errorCodeOf = (number: number): ErrorCode => CODE_OF_NUMBER.get(String(number)) ?? ERROR_CODES.internal
+export const OUTCOME_BYTES_MIN = 2
+
+/** How a stream ends, said in the stream: the number of the error or 0 in 16 bits, and its message in UTF-8. */
+export function encodeOutcome(error: PlatformError | undefined): Buffer {
+  const outcome = Buffer.concat([Buffer.alloc(OUTCOME_BYTES_MIN), Buffer.from(error?.message.slice(0, DETAILS_CHARACTERS_MAX) ?? '')])
+  outcome.writeUInt16BE(error?.code.number ?? 0)
+  return outcome
+}
+
+/** Of at least OUTCOME_BYTES_MIN. A code that this program does not know is a bug to it. */
+export function decodeOutcome(outcome: Buffer): PlatformError | undefined {
+  const number = outcome.readUInt16BE()
+  if (number === 0) return undefined
+  return new PlatformError(CODE_OF_NUMBER.get(String(number)) ?? ERROR_CODES.internal, outcome.toString('utf8', OUTCOME_BYTES_MIN))
+}
 
 /** The failure that a server has named; undefined when the status comes from gRPC or the network, not from a service. */
 export function failureOf({ metadata, details }: StatusObject): PlatformError | undefined {
@@ -84,6 +101,15 @@ export function failureOf({ metadata, details }: StatusObject): PlatformError | 
     reason === undefined ? {} : { detail: { reason: String(reason), node: Number(metadata.get(NODE_KEY)[0]) } },
   )
 }
+
+/** The other node has answered, though with a failure; undefined when it has not. */
+export function refusalOf(to: NodeId, call: string, status: StatusObject): PlatformError | undefined {
+  if (status.code !== GRPC.UNIMPLEMENTED) return failureOf(status)
+  return failureOf(status) ?? new PlatformError(ERROR_CODES.notReady, `node ${to} does not serve ${call}`, { detail: { node: to, call } })
+}
+
+export const brokenStream = (node: NodeId, call: string, reason: string): PlatformError =>
+  new PlatformError(ERROR_CODES.unreachable, `the stream ${call} of node ${node} broke: ${reason}`, { detail: { node, call } })
 
 /** The connection is not, or no longer, that of a peer which was taken in: nothing was done. */
 export const isUnauthenticated = ({ code }: StatusObject): boolean => code === GRPC.UNAUTHENTICATED

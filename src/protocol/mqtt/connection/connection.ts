@@ -59,7 +59,6 @@ export interface Entrance {
 }
 
 export class Connection implements ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
-  readonly borrowsChunks = true
   readonly #context: BrokerContext
   readonly #channel: Channel
   readonly #reader: PacketReader
@@ -99,6 +98,10 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   }
 
   // ---- the channel
+
+  get borrowsChunks(): boolean {
+    return true
+  }
 
   onData(chunk: Buffer): void {
     if (this.#ended) return

@@ -1,15 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // One side of a two-way stream: the same for who calls and who serves, and for the caller already before its connection stands.
-import type { ClientDuplexStream } from '@grpc/grpc-js'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { DuplexListener, RpcDuplex } from '#contract/client/rpc'
-import type { ServerCall } from '../grpc-call.ts'
+import type { Wire } from '../wire/wire.ts'
 import { FramePacker, FrameUnpacker } from './frame-codec.ts'
-
-/** What both sides of gRPC have: a stream of messages each way. */
-export type Wire = ClientDuplexStream<Buffer, Buffer> | ServerCall
 
 /** A writer is held up when so much waits, and goes on when half of it has gone. */
 const WAITING_BYTES_MAX = 1024 * 1024
@@ -23,7 +19,7 @@ export class DuplexStream implements RpcDuplex {
   /** While it takes messages. */
   #wire: Wire | undefined
   #isFlushing = false
-  /** gRPC has a message that the socket has not taken: what comes meanwhile goes together. */
+  /** The wire has a message that has not left: what comes meanwhile goes together. */
   #isWriting = false
   #isFull = false
   #isPaused = false
@@ -42,17 +38,20 @@ export class DuplexStream implements RpcDuplex {
     this.#listener = listener
   }
 
-  /** The connection stands. That `wire` broke is told by `break`. */
+  /** The connection stands. */
   begin(wire: Wire): void {
     this.#wire = wire
-    wire.on('data', (message: Buffer) => {
-      if (this.#isOver) return
-      this.#unpacker.add(message)
-      this.#read()
-    })
-    wire.once('end', () => {
-      this.break(new PlatformError(ERROR_CODES.unreachable, 'the other node ended a stream without a word'))
-      wire.end()
+    wire.listen({
+      onMessage: (message) => {
+        if (this.#isOver) return
+        this.#unpacker.add(message)
+        this.#read()
+      },
+      onEnd: () => {
+        this.break(new PlatformError(ERROR_CODES.unreachable, 'the other node ended a stream without a word'))
+        wire.end()
+      },
+      onBreak: (error) => this.break(error),
     })
     if (this.#isPaused && !this.#isOver) wire.pause()
     this.#flush()
@@ -165,9 +164,8 @@ export class DuplexStream implements RpcDuplex {
     } else if (this.#isOver) this.#wire.end()
   }
 
-  readonly #onWritten = (error?: Error | null): void => {
+  readonly #onWritten = (): void => {
     this.#isWriting = false
-    if (error != null) return
     this.#flush()
     if (!this.#isFull || this.#isOver || this.#packer.bytes > WAITING_BYTES_MAX / 2) return
     this.#isFull = false

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Frames of a two-way stream in messages of gRPC. A message costs the processor as much as ten small frames or more, so those that wait go together.
+// Frames of a two-way stream in the messages of its wire. A message costs the processor as much as many small frames, so those that wait go together.
 //
 //   message  = element*              up to about 256 KiB
 //   element  = header, bytes         header: 32 bits, big-endian: the kind in the upper 2, the count of bytes in the others
@@ -9,16 +9,14 @@ import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { malformed } from '../proto-bytes.ts'
-import { errorCodeOf } from '../status.ts'
+import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from '../status.ts'
 
 /** A batch of 256 KiB with what goes ahead of it still fits. */
 const MESSAGE_BYTES = 260 * 1024
 const HEADER_BYTES = 4
-const CODE_BYTES = 2
 const PART = 0x4000_0000
 const END = 0x8000_0000
 const LENGTH = 0x3fff_ffff
-const TEXT_CHARACTERS_MAX = 1024
 const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /** Frames that wait, in order, and the end behind them. */
@@ -41,12 +39,9 @@ export class FramePacker {
   }
 
   end(error: PlatformError | undefined): void {
-    const text = error === undefined ? NO_BYTES : Buffer.from(error.message.slice(0, TEXT_CHARACTERS_MAX))
-    const end = Buffer.alloc(HEADER_BYTES + CODE_BYTES + text.length)
-    end.writeUInt32BE(END + CODE_BYTES + text.length)
-    end.writeUInt16BE(error?.code.number ?? 0, HEADER_BYTES)
-    text.copy(end, HEADER_BYTES + CODE_BYTES)
-    this.#end = end
+    const outcome = encodeOutcome(error)
+    this.#end = Buffer.concat([Buffer.alloc(HEADER_BYTES), outcome])
+    this.#end.writeUInt32BE(END + outcome.length)
   }
 
   clear(): void {
@@ -164,7 +159,6 @@ export class FrameUnpacker {
 }
 
 function decodeEnd(bytes: Buffer): PlatformError | undefined {
-  if (bytes.length < CODE_BYTES) throw malformed('the end of a stream has no code')
-  const number = bytes.readUInt16BE()
-  return number === 0 ? undefined : new PlatformError(errorCodeOf(number), bytes.toString('utf8', CODE_BYTES))
+  if (bytes.length < OUTCOME_BYTES_MIN) throw malformed('the end of a stream has no code')
+  return decodeOutcome(bytes)
 }

@@ -8,22 +8,30 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/rpc'
 import { TcpGate } from '../../../cluster/tcp-gate.ts'
 import { duplexSuite, fill, Side } from '../../../suite/duplex.ts'
-import { BenchNode } from './grpc-bench.ts'
+import { BenchNode, type BenchOptions, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
 const MIB = 1024 * 1024
 
-async function nodes(context: TestContext, duplex: ReadonlyMap<string, DuplexHandler>): Promise<readonly [BenchNode, BenchNode]> {
+async function nodes(
+  context: TestContext,
+  duplex: ReadonlyMap<string, DuplexHandler>,
+  second: Partial<BenchOptions> = {},
+): Promise<readonly [BenchNode, BenchNode]> {
   const one = await BenchNode.start(context, { nodeId: 1 })
-  const two = await BenchNode.start(context, { nodeId: 2 })
+  const two = await BenchNode.start(context, { nodeId: 2, ...second })
   two.server.register('Test', { unary: new Map(), serverStream: new Map(), duplex })
   one.knows(two, { nodeId: 3, address: '127.0.0.1:1' })
   return [one, two]
 }
 
-duplexSuite('gRPC', async (context, duplex) => {
-  const [one] = await nodes(context, duplex)
-  return (call, listener, to = 2) => one.client.duplex(to, call, listener)
-})
+for (const [name, second] of [
+  ['a socket', {}],
+  ['gRPC', WITHOUT_SOCKETS],
+] as const)
+  duplexSuite(name, async (context, duplex) => {
+    const [one] = await nodes(context, duplex, second)
+    return (call, listener, to = 2) => one.client.duplex(to, call, listener)
+  })
 
 /** A stream on which both sides have heard each other. */
 async function talking(

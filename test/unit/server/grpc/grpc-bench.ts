@@ -44,6 +44,11 @@ export interface BenchOptions {
 
 export const OPEN: ClusterProtection = { secret: '', tls: undefined }
 
+/** A node of the release whose streams are all calls of gRPC. */
+export const WITHOUT_SOCKETS: Partial<BenchOptions> = { protocol: { min: 1, max: 1 } }
+
+export const SOCKET_STREAMS = 'robustmq_grpc_socket_streams_total'
+
 export class BenchNode {
   readonly nodeId: NodeId
   readonly transport: PeerTransport

@@ -12,7 +12,7 @@ import type { PemFile } from '#base/port/network'
 import { type ClusterProtection, type ClusterTls, checkClusterTls, createClusterGrpc } from '#server'
 import { encodeHello } from '../../../../src/server/grpc/peer-codec.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
-import { BenchNode, type BenchOptions, OPEN, pair, RememberedPeers } from './grpc-bench.ts'
+import { BenchNode, type BenchOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-bench.ts'
 
 const secret = (words: string): ClusterProtection => ({ secret: words, tls: undefined })
 
@@ -194,7 +194,9 @@ describe('certificates of nodes', { skip: withoutOpenssl }, () => {
   it('nodes with certificates for their ids talk', async (context) => {
     const [one, two] = await pair(context, { protection: tls(own, 'node-1') }, { protection: tls(own, 'node-2') })
     one.send(2, 'a word')
-    await two.until(() => two.frames.length === 1)
+    one.send(2, 'an entry', 'append')
+    await two.until(() => two.frames.length === 2)
+    assert.equal(two.counts.get(SOCKET_STREAMS), 2)
   })
 
   it('a node that calls with the certificate of another node is refused', async (context) => {

@@ -3,10 +3,10 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { it } from 'node:test'
-import { BenchNode } from './grpc-bench.ts'
+import { BenchNode, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
 it('three mebibytes of entries reach a node from which no word comes back', { timeout: 20_000 }, async (context) => {
-  const two = await BenchNode.start(context, { nodeId: 2 })
+  const two = await BenchNode.start(context, { nodeId: 2, ...WITHOUT_SOCKETS })
   const ways: { readonly caller: Socket; readonly called: Socket }[] = []
   const between = createServer((caller) => {
     const called = connect(two.port, '127.0.0.1')

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+// A wire on a socket of its own. The socket is read also while its listener pauses, so that a node that has fallen silent is always noticed; what bounds the messages
+// that wait is the room which the reader reports.
+import type { Socket } from 'node:net'
+import type { PlatformError } from '#base/error'
+import type { Clock, Timer } from '#base/port/clock'
+import { NO_BYTES } from '../grpc-call.ts'
+import { WINDOW_BYTES } from '../grpc-options.ts'
+import { malformed } from '../proto-bytes.ts'
+import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from '../status.ts'
+import { ElementReader, encodeElement, encodeHeader, KIND } from './socket-codec.ts'
+import type { CallerWire, ServedWire, WireListener } from './wire.ts'
+
+/** Each side says something between two looks. Looks are counted, not time: a pause of this process is no silence of the other one. */
+const LOOK_MS = 1_000
+const SILENT_LOOKS_MAX = 4
+/** A larger message is written beside its header, not copied behind it. */
+const COPIED_BYTES_MAX = 4_000
+const ROOM_BYTES = 4
+/** Room is reported when it is so much, and at each look. */
+const REPORTED_BYTES = WINDOW_BYTES / 4
+
+export interface SocketWireOptions {
+  /** Of one message, either way. */
+  readonly messageBytesMax: number
+  /** Makes the failure of a connection that broke. */
+  readonly broken: (reason: string) => PlatformError
+}
+
+export class SocketWire implements CallerWire, ServedWire {
+  readonly #socket: Socket
+  readonly #clock: Clock
+  readonly #options: SocketWireOptions
+  readonly #reader: ElementReader
+  /** Undefined once it was told its last. */
+  #listener: WireListener | undefined
+  #timer: Timer | undefined
+  #silentLooks = 0
+  /** Of messages that were written, and that the reader has not reported as taken. */
+  #unreportedBytes = 0
+  /** Writers that wait for the room of the reader. */
+  #held: (() => void)[] = []
+  /** Of messages that were told here since the last report. */
+  #takenBytes = 0
+  /** Messages that came during a pause, or behind such. */
+  readonly #waiting: Buffer[] = []
+  #waitingBytes = 0
+  #isPaused = false
+  #hasEnded = false
+  #hasOtherEnded = false
+
+  /** The greeting was said and answered. */
+  constructor(socket: Socket, clock: Clock, options: SocketWireOptions) {
+    this.#socket = socket
+    this.#clock = clock
+    this.#options = options
+    this.#reader = new ElementReader(options.messageBytesMax, (kind, bytes) => this.#take(kind, bytes))
+    let reason = 'the other node closed the connection'
+    socket.on('error', ({ message }) => {
+      reason = message
+    })
+    socket.on('end', () => socket.destroy())
+    socket.on('close', () => {
+      this.#timer?.cancel()
+      // What came before a regular end may still wait for its reader.
+      if (!this.#hasOtherEnded) this.#break(options.broken(reason))
+    })
+    this.#timer = clock.after(LOOK_MS, this.#look)
+  }
+
+  listen(listener: WireListener): void {
+    this.#listener = listener
+    this.#socket.on('data', this.#read).resume()
+  }
+
+  write(message: Buffer, written: () => void): void {
+    const socket = this.#socket
+    if (!socket.writable) return
+    this.#unreportedBytes += message.length
+    const left = (error?: Error | null): void => {
+      if (error != null) return
+      if (this.#unreportedBytes < WINDOW_BYTES) written()
+      else this.#held.push(written)
+    }
+    if (message.length <= COPIED_BYTES_MAX) {
+      socket.write(encodeElement(KIND.message, message), left)
+      return
+    }
+    socket.cork()
+    socket.write(encodeHeader(KIND.message, message.length))
+    socket.write(message, left)
+    socket.uncork()
+  }
+
+  pause(): void {
+    this.#isPaused = true
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return
+    this.#isPaused = false
+    this.#clock.endOfTurn(() => this.#tellWaiting())
+  }
+
+  accept(): void {
+    this.#say(KIND.accepted, NO_BYTES)
+  }
+
+  end(): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.#say(KIND.end, NO_BYTES)
+    if (this.#hasOtherEnded) this.#socket.end()
+  }
+
+  cancel(): void {
+    this.#listener = undefined
+    this.#socket.destroy()
+  }
+
+  /** What still comes is read and dropped: unread bytes would turn the close into a reset, which takes the failure with it. */
+  fail(error: PlatformError): void {
+    this.#listener = undefined
+    this.#say(KIND.failure, encodeOutcome(error))
+    this.#socket.off('data', this.#read).resume().end()
+  }
+
+  #say(kind: number, bytes: Buffer): void {
+    if (this.#socket.writable) this.#socket.write(encodeElement(kind, bytes))
+  }
+
+  #break(error: PlatformError): void {
+    const listener = this.#listener
+    this.cancel()
+    listener?.onBreak(error)
+  }
+
+  /** The other node has done wrong. */
+  #refuse(error: PlatformError): void {
+    const listener = this.#listener
+    this.fail(error)
+    listener?.onBreak(error)
+  }
+
+  readonly #read = (chunk: Buffer): void => {
+    this.#silentLooks = 0
+    const refusal = this.#reader.add(chunk)
+    if (refusal !== undefined) this.#refuse(refusal)
+  }
+
+  #take(kind: number, bytes: Buffer): void {
+    if (kind === KIND.message) this.#takeMessage(bytes)
+    else if (kind === KIND.room && bytes.length === ROOM_BYTES) this.#takeRoom(bytes.readUInt32BE())
+    else if (kind === KIND.accepted) this.#listener?.onAccepted?.()
+    else if (kind === KIND.end) {
+      this.#hasOtherEnded = true
+      if (this.#hasEnded) this.#socket.end()
+      this.#tellWaiting()
+    } else if (kind === KIND.failure && bytes.length >= OUTCOME_BYTES_MIN)
+      this.#break(decodeOutcome(bytes) ?? this.#options.broken('the other node broke it off'))
+    else this.#refuse(malformed(`a stream has an element of kind ${kind} with ${bytes.length} bytes`))
+  }
+
+  #takeMessage(message: Buffer): void {
+    if (!this.#isPaused && this.#waiting.length === 0) this.#tell(message)
+    else if (this.#waitingBytes > 2 * WINDOW_BYTES) this.#refuse(malformed('a stream has more messages than its reader has room for'))
+    else {
+      this.#waiting.push(message)
+      this.#waitingBytes += message.length
+    }
+  }
+
+  #takeRoom(bytes: number): void {
+    this.#unreportedBytes -= bytes
+    if (this.#unreportedBytes >= WINDOW_BYTES) return
+    for (const written of this.#held.splice(0)) written()
+  }
+
+  #tell(message: Buffer): void {
+    this.#takenBytes += message.length
+    if (this.#takenBytes >= REPORTED_BYTES) this.#reportRoom()
+    this.#listener?.onMessage(message)
+  }
+
+  #tellWaiting(): void {
+    let told = 0
+    while (!this.#isPaused && told < this.#waiting.length) {
+      const message = this.#waiting[told++] as Buffer
+      this.#waitingBytes -= message.length
+      this.#tell(message)
+    }
+    this.#waiting.splice(0, told)
+    if (this.#isPaused || !this.#hasOtherEnded) return
+    const listener = this.#listener
+    this.#listener = undefined
+    listener?.onEnd()
+  }
+
+  #reportRoom(): void {
+    const room = Buffer.allocUnsafe(ROOM_BYTES)
+    room.writeUInt32BE(this.#takenBytes)
+    this.#takenBytes = 0
+    this.#say(KIND.room, room)
+  }
+
+  readonly #look = (): void => {
+    if (++this.#silentLooks > SILENT_LOOKS_MAX) {
+      this.#socket.destroy(new Error('the other node is silent'))
+      return
+    }
+    this.#reportRoom()
+    this.#timer = this.#clock.after(LOOK_MS, this.#look)
+  }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Streams on sockets of their own: when they are used, who is let in, and what is read from them.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { it, type TestContext } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { NodeClock } from '#runtime'
+import { ElementReader, encodeElement, encodeGreeting, encodeHeader, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
+import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
+import { BenchNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
+
+const MIB = 1024 * 1024
+
+async function listen(context: TestContext, accept: (socket: Socket) => void): Promise<number> {
+  const server = createServer((socket) => {
+    context.after(() => socket.destroy())
+    accept(socket.on('error', () => undefined))
+  })
+  context.after(() => server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return (server.address() as AddressInfo).port
+}
+
+/** Node 1 reaches node 2 through a proxy, which passes the connections whose first bytes it likes. */
+async function throughProxy(context: TestContext, passes: (first: Buffer) => boolean): Promise<readonly [BenchNode, BenchNode]> {
+  const [one, two] = [await BenchNode.start(context, { nodeId: 1 }), await BenchNode.start(context, { nodeId: 2 })]
+  const port = await listen(context, (caller) =>
+    caller.once('data', (first: Buffer) => {
+      if (!passes(first)) return void caller.destroy()
+      const called = connect(two.port, '127.0.0.1').on('error', () => undefined)
+      context.after(() => called.destroy())
+      called.write(first)
+      caller.pipe(called).pipe(caller)
+    }),
+  )
+  one.knows({ nodeId: 2, address: `127.0.0.1:${port}` })
+  return [one, two]
+}
+
+async function sendBothClasses(from: BenchNode, to: BenchNode): Promise<void> {
+  const before = to.frames.length
+  from.send(to.nodeId, 'a vote')
+  from.send(to.nodeId, 'an entry', 'append')
+  await to.until(() => to.frames.length === before + 2)
+}
+
+/** Resolves with what the node has said, once it has closed the connection. */
+async function answerTo({ port }: BenchNode, bytes: Buffer): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  const socket = connect(port, '127.0.0.1').on('error', () => undefined)
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk)).end(bytes)
+  await new Promise((resolve) => socket.once('close', resolve))
+  return Buffer.concat(chunks)
+}
+
+it('frames of each class have a socket', async (context) => {
+  const [one, two] = await pair(context)
+  await sendBothClasses(one, two)
+  assert.equal(two.counts.get(SOCKET_STREAMS), 2)
+})
+
+it('R55 frames to and from a node of the release before go by gRPC', async (context) => {
+  const [one, two] = await pair(context, {}, WITHOUT_SOCKETS)
+  await Promise.all([sendBothClasses(one, two), sendBothClasses(two, one)])
+  for (const node of [one, two]) assert.equal(node.counts.get(SOCKET_STREAMS), undefined)
+})
+
+it('frames go by gRPC through a proxy that passes nothing else', async (context) => {
+  const [one, two] = await throughProxy(context, (first) => first.toString('latin1').startsWith('PRI'))
+  await sendBothClasses(one, two)
+  assert.equal(two.counts.get(SOCKET_STREAMS), undefined)
+  assert.deepEqual(one.unreachable, [])
+})
+
+it('a ticket that was shown before, a made-up one and half a greeting are refused', async (context) => {
+  const greetings: Buffer[] = []
+  const [one, two] = await throughProxy(context, (first) => first[0] !== MARK || greetings.push(first) > 0)
+  await sendBothClasses(one, two)
+  assert.equal(greetings.length, 2)
+  for (const bytes of [...greetings, encodeGreeting(Buffer.alloc(32), 'Peer/Frames'), Buffer.of(MARK, 1, 2), Buffer.alloc(0)])
+    assert.equal((await answerTo(two, bytes)).length, 0)
+  await sendBothClasses(one, two)
+  assert.equal(two.counts.get(SOCKET_STREAMS), 2)
+})
+
+it('elements are found wherever the chunks end', () => {
+  const elements = [
+    [KIND.message, 'first'],
+    [KIND.message, ''],
+    [KIND.failure, 'the third one'],
+    [KIND.end, ''],
+  ] as const
+  const bytes = Buffer.concat(elements.map(([kind, words]) => encodeElement(kind, Buffer.from(words))))
+  for (let size = 1; size <= bytes.length; size++) {
+    const found: unknown[] = []
+    const reader = new ElementReader(13, (kind, element) => found.push([kind, element.toString()]))
+    for (let at = 0; at < bytes.length; at += size) assert.equal(reader.add(bytes.subarray(at, at + size)), undefined)
+    assert.deepEqual(found, elements)
+  }
+})
+
+for (const [what, bytes, code] of [
+  ['a message that is too large', encodeHeader(KIND.message, MIB + 1), ERROR_CODES.tooLarge],
+  ['an element of an unknown kind', encodeHeader(7, 0), ERROR_CODES.invalid],
+  ['a report of room without its number', encodeHeader(KIND.room, 0), ERROR_CODES.invalid],
+  ['more than there is room for', Buffer.concat(Array(10).fill(encodeElement(KIND.message, Buffer.alloc(MIB)))), ERROR_CODES.invalid],
+] as const)
+  it(`${what} breaks the wire of a reader that pauses`, async (context) => {
+    const socket = connect(await listen(context, (writer) => writer.resume().write(bytes)), '127.0.0.1')
+    const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
+    const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, broken })
+    context.after(() => wire.cancel())
+    wire.pause()
+    const error = await new Promise<PlatformError>((onBreak) =>
+      wire.listen({ onMessage: () => assert.fail('a message'), onEnd: () => assert.fail('an end'), onBreak }),
+    )
+    assert.equal(error.code, code)
+  })
