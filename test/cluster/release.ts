@@ -22,6 +22,7 @@ const programVersion = (version: number): string => `
   export const PARTIAL_REPLICAS_SINCE = 3
   export const PARTITIONS_SINCE = 4
   export const ARCHIVES_SINCE = 5
+  export const LOG_FENCES_SINCE = 5
   export const THIS_PROGRAM = { version: ${version}, commandsSince: new Map([[32, 2], [33, 2]]) }`
 
 const protocolUpTo = (max: number): string => `
