@@ -61,6 +61,14 @@ export class FakeShardStore implements ShardStore {
     return id
   }
 
+  /** A stripe that comes later, for topics with one replica. */
+  createStripe(): LogId {
+    const id = this.#batches.push([]) - 1
+    this.#ends[id] = 0
+    this.#logs.push({ id, storage: 'rocksdb', model: 'shared', replicas: 1 })
+    return id
+  }
+
   /** What is under way to it is rejected. */
   remove(log: LogId): void {
     this.#logs.splice(

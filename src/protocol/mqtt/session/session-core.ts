@@ -389,7 +389,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   unsaved(): UnsavedCursors {
-    return this.cursors.unsaved(this.closed)
+    return this.cursors.unsaved()
   }
 
   saved(mark: number): void {
@@ -434,6 +434,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (this.persistent && !this.#changes.isEmpty) await this.#changes.settled()
     this.#isClosed = true
     const owed = this.feeds.close()
+    this.cursors.close()
     this.consumer.close()
     context.fanOut.leave(this)
     this.#resends?.close()

@@ -13,7 +13,7 @@ import type { SharedSubscriptions } from './shared-subscriptions.ts'
 interface CursorOwner {
   readonly context: Pick<BrokerContext, 'store' | 'durableLogs'>
   readonly persistent: boolean
-  readonly consumer: Pick<Consumer, 'positions' | 'position' | 'seen' | 'restore'>
+  readonly consumer: Pick<Consumer, 'positions' | 'position' | 'seen' | 'restore' | 'follow' | 'follows'>
   readonly outbound: Pick<OutboundWindow, 'entries'>
   readonly shared: Pick<SharedSubscriptions, 'stored'>
   readonly replays: Pick<SessionReplays, 'placesIn'>
@@ -22,6 +22,7 @@ interface CursorOwner {
 export class SessionCursors {
   readonly #owner: CursorOwner
   readonly #moved = new MovedLogs()
+  #isClosed = false
 
   constructor(owner: CursorOwner) {
     this.#owner = owner
@@ -37,14 +38,24 @@ export class SessionCursors {
   }
 
   /**
-   * `leaving`: the client goes, and nothing is saved for it until it is back. Then the places in shared logs are saved too: others write there all the time, and a place that is
-   * left behind is one day in front of what retention has kept.
+   * The client goes. Call it just before the consumer is closed, which fixes its places in the logs that it follows. The last save may be made much later, and must not
+   * take what has come since for delivered. It has the places in all shared logs: others write there all the time, and a place that is left behind is one day in front
+   * of what retention has kept.
    */
-  unsaved(leaving: boolean): UnsavedCursors {
+  close(): void {
+    const { context, consumer, outbound } = this.#owner
+    this.#isClosed = true
+    if (consumer.positions().length > 0)
+      for (const { id, replicas } of context.store.logs()) if (replicas !== undefined) consumer.follow(id)
+    for (const log of this.#moved.logs()) consumer.follow(log)
+    for (const { log } of outbound.entries()) consumer.follow(log)
+    for (const { log } of consumer.positions()) if (context.store.describe(log)?.model === 'shared') this.#moved.mark(log)
+  }
+
+  unsaved(): UnsavedCursors {
     const { context, consumer, outbound, shared, replays } = this.#owner
     const { store, durableLogs } = context
     const logs = new Set(this.#moved.logs())
-    if (leaving) for (const log of this.#sharedLogs()) logs.add(log)
     const inFlight = new Map<LogId, InFlight[]>()
     for (const { log, group, ...entry } of outbound.entries()) {
       const stored = group === undefined ? entry : shared.stored(entry, group)
@@ -56,19 +67,12 @@ export class SessionCursors {
     const cursors: Cursor[] = []
     for (const log of logs) {
       if (!durableLogs.has(log) && !isGone(store, log)) continue
+      if (this.#isClosed && !consumer.follows(log)) continue
       const places = replays.placesIn(log)
       const cursor = { log, next: consumer.position(log), seen: consumer.seen(log), inFlight: inFlight.get(log) ?? [] }
       cursors.push(places.length === 0 ? cursor : { ...cursor, replays: places })
     }
     return { cursors, mark: this.#moved.count }
-  }
-
-  /** Those that it follows, and those that came while it was connected. */
-  *#sharedLogs(): IterableIterator<LogId> {
-    const { context, consumer } = this.#owner
-    const followed = consumer.positions()
-    for (const { log } of followed) if (context.store.describe(log)?.model === 'shared') yield log
-    if (followed.length > 0) for (const { id, replicas } of context.store.logs()) if (replicas !== undefined) yield id
   }
 
   /**

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cursor, Subscription } from '#contract/record/session'
+import { Consumer, type Outlet } from '../../../../../src/messaging/consumer/consumer.ts'
 import { ConcernedLogs } from '../../../../../src/messaging/directory/concerned-logs.ts'
 import { durableLogsOf } from '../../../../../src/messaging/directory/durable-logs.ts'
 import { SessionCursors } from '../../../../../src/protocol/mqtt/session/session-cursors.ts'
@@ -21,13 +22,15 @@ function setUp() {
       positions: () => followed.map((log) => ({ log, next: store.extent(log).end })),
       position: (log) => store.extent(log).end,
       seen: (log) => store.extent(log).end,
+      follow: (log) => void (followed.includes(log) || followed.push(log)),
+      follows: (log) => followed.includes(log),
       restore: (log, next, seen) => void restored.push(`${log}: ${next}, ${seen}`),
     },
     outbound,
     shared: { stored: (entry) => entry },
     replays: { placesIn: () => [] },
   })
-  const saved = (leaving = false): number[] => cursors.unsaved(leaving).cursors.map(({ log }) => log)
+  const saved = (): number[] => cursors.unsaved().cursors.map(({ log }) => log)
   return { store, cursors, outbound, restored, followed, saved }
 }
 
@@ -49,7 +52,7 @@ test('a save holds the logs that have moved since they were saved, and all that 
   cursors.mark(a)
   const packetId = outbound.push(b, 0, 1)
   assert.deepEqual(saved(), [a, b])
-  const { mark } = cursors.unsaved(false)
+  const { mark } = cursors.unsaved()
   cursors.mark(c)
   assert.deepEqual(saved(), [a, c, b], 'a save that is under way has saved nothing yet')
   cursors.saved(mark)
@@ -57,7 +60,7 @@ test('a save holds the logs that have moved since they were saved, and all that 
   outbound.finish(packetId)
   cursors.mark(b)
   assert.deepEqual(saved(), [c, b])
-  cursors.saved(cursors.unsaved(false).mark)
+  cursors.saved(cursors.unsaved().mark)
   assert.deepEqual(saved(), [])
 })
 
@@ -67,10 +70,10 @@ test('the order of sending is that of one moment, over all logs with something i
   const first = outbound.push(own, 0, 1)
   outbound.push(DURABLE, 0, 1)
   outbound.push(own, 1, 1)
-  cursors.saved(cursors.unsaved(false).mark)
+  cursors.saved(cursors.unsaved().mark)
   outbound.finish(first)
   cursors.mark(own)
-  const orders = cursors.unsaved(false).cursors.map(({ log, inFlight }) => [log, inFlight.map(({ order }) => order)])
+  const orders = cursors.unsaved().cursors.map(({ log, inFlight }) => [log, inFlight.map(({ order }) => order)])
   assert.deepEqual(orders, [
     [own, [1]],
     [DURABLE, [0]],
@@ -78,9 +81,32 @@ test('the order of sending is that of one moment, over all logs with something i
 })
 
 test('with the client goes the place in every durable log that it shares with others', () => {
-  const { store, followed, saved } = setUp()
+  const { store, cursors, followed, saved } = setUp()
   followed.push(store.create('a'))
-  assert.deepEqual(saved(true), [DURABLE])
+  cursors.close()
+  assert.deepEqual(saved(), [DURABLE])
+})
+
+test('a last save that is late has the places of when the client went: what came since is still owed', () => {
+  const store = new FakeShardStore()
+  const consumer = new Consumer(store, {} as Outlet)
+  const owner = { context: { store, durableLogs: durableLogsOf(store) }, persistent: true, consumer, outbound: new OutboundWindow(10) }
+  const cursors = new SessionCursors({ ...owner, shared: { stored: (entry) => entry }, replays: { placesIn: () => [] } })
+  consumer.follow(DURABLE)
+  const before = store.createStripe()
+  store.store(before, batchOf('a', ['1']))
+  cursors.close()
+  consumer.close()
+  const after = store.createStripe()
+  for (const log of [DURABLE, before, after]) store.store(log, batchOf('a', ['2', '3']))
+  cursors.mark(after)
+  assert.deepEqual(
+    cursors.unsaved().cursors.map(({ log, next }) => [log, next]),
+    [
+      [DURABLE, 0],
+      [before, 1],
+    ],
+  )
 })
 
 test('a session goes on at its cursors, where its subscriptions began, and at the beginning of logs that came later', async () => {
