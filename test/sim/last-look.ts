@@ -52,7 +52,8 @@ export class LastLook {
 
   /** The retained values and the history. Both are read at once, since each reader waits for long to see that nothing more comes. */
   async checkKept(retainedPort: number, historyPort: number): Promise<void> {
-    const retained = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), retainedPort, 't/#')
+    const request = { port: retainedPort, filter: 't/#', mayLag: this.#oracle.mayLag }
+    const retained = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), request)
     await this.checkHistory(historyPort)
     await this.#readAll(retained)
     const readAtMs = must(retained.quietSinceMs(), 'a reader that is done has subscribed') + READING_QUIET_MS

@@ -5,6 +5,13 @@ import type { SimNetwork } from './network.ts'
 import type { SimRandom } from './random.ts'
 import { SimFailure, type World } from './world.ts'
 
+export interface RetainedRequest {
+  readonly port: number
+  readonly filter: string
+  /** The node may learn of a message long after it was stored, and sends it as a live one then. */
+  readonly mayLag: boolean
+}
+
 export class RetainedReader {
   readonly values = new Map<string, string>()
   /** Whatever is read was sent after this. */
@@ -13,7 +20,7 @@ export class RetainedReader {
   /** Virtual time at which the last value came; undefined before SUBACK. */
   #quietSinceMs: number | undefined
 
-  constructor(world: World, network: SimNetwork, random: SimRandom, port: number, filter: string) {
+  constructor(world: World, network: SimNetwork, random: SimRandom, { port, filter, mayLag }: RetainedRequest) {
     this.connectingSinceMs = world.nowMs
     const options = { client: 'retained-reader', port, version: 4, keepAliveMs: 30_000 } as const
     const connection: ClientConnection = new ClientConnection(world, network, random, options, {
@@ -22,7 +29,7 @@ export class RetainedReader {
       packet: (packet) => {
         if (packet.cmd === 'connack') connection.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter, qos: 0 }] })
         if (packet.cmd === 'suback' || packet.cmd === 'publish') this.#quietSinceMs = world.nowMs
-        if (packet.cmd !== 'publish') return
+        if (packet.cmd !== 'publish' || (mayLag && !packet.retain)) return
         if (!packet.retain) throw new SimFailure(`a retained value came without RETAIN [MQTT-3.3.1-8]: ${packet.topic}`)
         if (this.values.has(packet.topic)) throw new SimFailure(`two retained values of ${packet.topic} [MQTT-3.3.1-6]`)
         this.values.set(packet.topic, packet.payload.toString())

@@ -75,6 +75,10 @@ export class DeliveryOracle implements ClientObserver {
     this.#wills = new WillChecker(server, nowMs)
   }
 
+  get mayLag(): boolean {
+    return this.#server.mayLag
+  }
+
   get deliveries(): number {
     return this.#deliveries
   }
