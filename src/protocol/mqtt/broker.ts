@@ -37,7 +37,8 @@ import { Delivery, type OutgoingMessage, type PublishOwner, type ShardStore, typ
 import { decodeMessageProperties, encodeMessageProperties, REASON } from './codec/index.ts'
 import { type BrokerAnswers, composeBroker, type OwnedContext, settingsOf } from './compose.ts'
 import type { ClusterParts } from './compose-cluster.ts'
-import { Connection, type Entrance } from './connection/connection.ts'
+import { Connection } from './connection/connection.ts'
+import type { Entrance } from './connection/entrance.ts'
 import { TENANT } from './context.ts'
 import type { ClusterSide } from './presence/membership.ts'
 import { tellClaims } from './session/session-claims.ts'
@@ -50,7 +51,7 @@ export class Broker implements Component {
   readonly #operation: Operation
   readonly #listeners: ListenerSet
   readonly #acceptor: Acceptor
-  readonly #entrances: ReadonlyMap<ListenerSettings, Entrance>
+  readonly #entrances: ReadonlyMap<ListenerSettings, Entrance<Connection>>
   readonly #connections = new Set<Connection>()
   readonly #hashing: Pick<Ports, 'hashing' | 'random'>
   readonly #managed: ManagedSecurity
@@ -247,7 +248,7 @@ export class Broker implements Component {
     return { onData: ignore, onDrain: ignore, onEnd: ignore, onClose: () => this.#acceptor.released(channel, listener) }
   }
 
-  #entranceOf(listener: ListenerSettings, traffic: ListenerTraffic): Entrance {
+  #entranceOf(listener: ListenerSettings, traffic: ListenerTraffic): Entrance<Connection> {
     const gone = (connection: Connection, channel: Channel): void => {
       this.#acceptor.released(channel, listener)
       // Until its session is closed, the node that stops has to wait for it.

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // One client connection: what arrives is handed to the rule of its packet, and every way in which the connection can end is here.
 import { hostOf } from '#base/address'
-import type { ListenerAdmission } from '#base/config/listener'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { DisconnectCause, ListenerTraffic, Pausable, TracedConnection } from '#broker'
+import type { DisconnectCause, Pausable, TracedConnection } from '#broker'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import {
   type AckType,
@@ -33,6 +32,7 @@ import { handleSubscribe, handleUnsubscribe } from '../subscribe/subscribe.ts'
 import { arrivalOf, tellConnected, tellDisconnected } from './client-description.ts'
 import { closeReasonOf } from './close-reason.ts'
 import { causeOf, tellTakenOver } from './disconnect-cause.ts'
+import type { Entrance } from './entrance.ts'
 import { IntakeLimits } from './intake-limits.ts'
 import { ListedClient } from './listed-client.ts'
 import { grantedKeepAlive, Liveness, type Living } from './liveness.ts'
@@ -48,23 +48,13 @@ const INBOUND_MAX = 8_192
 /** Bytes that are read ahead while a session is being opened: enough for all that a simple client has to say. */
 const AHEAD_BYTES_MAX = 64 * 1024
 
-/** What a connection has from the listener by which it came in. */
-export interface Entrance {
-  /** Its name. */
-  readonly listener: string
-  readonly admission: ListenerAdmission
-  readonly traffic: ListenerTraffic
-  /** The connection has ended, and its channel is closed. */
-  gone(connection: Connection, channel: Channel): void
-}
-
 export class Connection implements ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
   readonly #context: BrokerContext
   readonly #channel: Channel
   readonly #reader: PacketReader
   readonly #out: Outgoing
   readonly #intake: IntakeLimits
-  readonly #entrance: Entrance
+  readonly #entrance: Entrance<Connection>
   #session: SessionCore | undefined
   /** Once it is accepted. */
   #listed: ListedClient | undefined
@@ -86,7 +76,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   /** The client id for which it waits behind other connections of the client. */
   #waitsFor: string | undefined
 
-  constructor(context: BrokerContext, channel: Channel, entrance: Entrance) {
+  constructor(context: BrokerContext, channel: Channel, entrance: Entrance<Connection>) {
     this.#context = context
     this.#channel = channel
     this.#entrance = entrance
