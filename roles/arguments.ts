@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of the server.
-import { editDistance, nearest } from '#base/config/nearest'
+import { editDistance, nearest } from '#base/config/text/nearest'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { type ArchiveRestoreOrder, archiveRestoreOrder, type CtlParsing, nounOf, parseCtl } from '#cli'

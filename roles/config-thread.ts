@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import type { ConfigOptions } from './arguments.ts'
-import { piecesOf } from './config-pieces.ts'
-import { readConfig } from './configuration.ts'
+import { piecesOf } from './configuration/config-pieces.ts'
+import { readConfig } from './configuration/configuration.ts'
 
 /** What `runThread` hands over. */
 interface Task {

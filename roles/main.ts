@@ -3,7 +3,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { assertNever } from '#base/assert'
 import type { LoadedConfig } from '#base/config/load'
-import { renderEffective } from '#base/config/render'
+import { renderEffective } from '#base/config/text/render'
 import type { Config } from '#base/config/schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,13 +11,13 @@ import type { Clock } from '#base/port/clock'
 import { CTL_USAGE, type CtlCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
 import { createSecretFile, NodeFileReader, readProgramFile } from '#runtime'
 import { type Command, type ConfigOptions, HELP, type PasswordForm, parseArguments } from './arguments.ts'
-import { type ConfigReading, readConfig } from './configuration.ts'
+import { type ConfigReading, readConfig } from './configuration/configuration.ts'
 import { CrashPath } from './crash-path.ts'
 import { EXIT } from './exit.ts'
-import { hashPassword, readPassword } from './hash-password.ts'
-import { LONG_BYTES, readLong } from './long-configuration.ts'
-import { openShell } from './shell.ts'
-import { askPassword } from './typed-password.ts'
+import { hashPassword, readPassword } from './command/hash-password.ts'
+import { LONG_BYTES, readLong } from './configuration/long-configuration.ts'
+import { openShell } from './command/shell.ts'
+import { askPassword } from './command/typed-password.ts'
 
 const crashPath = new CrashPath({
   say,
@@ -55,8 +55,8 @@ async function main(command: Command): Promise<void> {
     case 'hash-password':
       return process.exit((await hash(command.form)) ? EXIT.clean : EXIT.usage)
     case 'check': {
-      const { checkFiles } = await import('./check-files.ts')
-      const { withNumbersOfData } = await import('./shared-numbers.ts')
+      const { checkFiles } = await import('./configuration/check-files.ts')
+      const { withNumbersOfData } = await import('./cluster/shared-numbers.ts')
       const files = new NodeFileReader()
       const problems = await checkFiles(files, (await withNumbersOfData(files, await loadAll(command))).config)
       for (const problem of problems) say(problem)
@@ -89,7 +89,7 @@ async function main(command: Command): Promise<void> {
     case 'archive-restore':
       return process.exit(await finished(restore(command)))
     case 'message': {
-      const { openMessageShell } = await import('./message-shell.ts')
+      const { openMessageShell } = await import('./command/message-shell.ts')
       const shell = openMessageShell(process)
       if (command.verb === 'bench') return process.exit(await runBenchCommand(command.words, shell))
       return process.exit(await runMessageCommand(command.verb, command.words, shell))
@@ -102,10 +102,10 @@ async function main(command: Command): Promise<void> {
 /** Resolves with what is to be said. */
 async function restore(command: Extract<Command, { readonly kind: 'restore' | 'archive-restore' }>): Promise<string> {
   if (command.kind === 'archive-restore') {
-    const { restoreFromArchives } = await import('./archive-restore.ts')
+    const { restoreFromArchives } = await import('./command/archive-restore.ts')
     return await restoreFromArchives(command, load(command), process.env, crash)
   }
-  const { checkBackup, restoreNode } = await import('./restore.ts')
+  const { checkBackup, restoreNode } = await import('./command/restore.ts')
   return await (command.isCheck ? checkBackup(command.backup) : restoreNode(command.backup, load(command), crash))
 }
 
@@ -174,7 +174,7 @@ async function readAgain(options: ConfigOptions, clock: Clock, running: LoadedCo
 /** Refused when a connector can't be what its table says. What knows connectors is loaded only where there are some. */
 async function withConnectors(reading: ConfigReading): Promise<ConfigReading> {
   if (reading.kind === 'refused' || reading.config.connector.length === 0) return reading
-  const { checkConnectors } = await import('./check-connectors.ts')
+  const { checkConnectors } = await import('./configuration/check-connectors.ts')
   const problems = await checkConnectors(reading, process.env)
   return problems.length === 0 ? reading : { kind: 'refused', problems }
 }
@@ -197,7 +197,7 @@ function shell(): Shell {
 
 async function administer(command: CtlCommand): Promise<boolean> {
   const { config } = load(command.options)
-  const { runOperatorCommand } = await import('./ctl.ts')
+  const { runOperatorCommand } = await import('./command/ctl.ts')
   try {
     return await runOperatorCommand(command, config, {
       out: (text) => process.stdout.write(text),

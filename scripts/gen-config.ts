@@ -2,7 +2,7 @@
 // Writes config.toml from the schema. With --check it only compares, and exits with 1 when the file is not up to date.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { renderReference } from '#base/config/render'
+import { renderReference } from '#base/config/text/render'
 
 /** This script runs from dist/scripts. */
 const file = fileURLToPath(new URL('../../config.toml', import.meta.url))

@@ -12,9 +12,9 @@ import {
   topicLimits,
 } from '#engine'
 import type { DiskReserve, EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
-import { GROUP } from '../group-ids.ts'
-import { IndependentGroups, segmentPressure, storeOf } from '../independent-groups.ts'
-import { scrubbedPlaces } from '../scrubbed-places.ts'
+import { GROUP } from '../wiring/group-ids.ts'
+import { IndependentGroups, segmentPressure, storeOf } from '../wiring/independent-groups.ts'
+import { scrubbedPlaces } from '../wiring/scrubbed-places.ts'
 
 const segmentStore = (host: RaftHost, segments: LogStore): SegmentStore => ({
   pressure: (wanted) => segmentPressure(segments.pressure(wanted), GROUP.log),

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { type AdministeredGroup, AppliedSignal, createMetaMachine, type KeptGroup, type MetaGroupKind, MetaService } from '#meta'
 import type { RaftGroup, RaftHost } from '#raft'
-import { GROUP } from '../group-ids.ts'
+import { GROUP } from '../wiring/group-ids.ts'
 
 /** `voters`: the nodes that new groups begin on; this one alone when there are none. */
 export function composeMeta(

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes sure that the RocksDB binding works on this very Node. The binary that comes with the package does once it is marked
-// (src/runtime/rocksdb-elf.ts). A binary that does not fit aborts the process inside the loader, where no exception can be
+// (src/runtime/rocksdb/rocksdb-elf.ts). A binary that does not fit aborts the process inside the loader, where no exception can be
 // caught, so it is tried in a child process; where there is none that works, it is compiled. A compiled binary is kept outside of
 // node_modules, which `npm ci` empties.
 import { spawnSync } from 'node:child_process'
@@ -20,7 +20,7 @@ const STAMP = 'node_modules/.robustmq-rocksdb.json'
 const PROBE_TIMEOUT_MS = 60_000
 
 /** The program's own way to mark the ready-made binary. */
-const MARK = "import('./dist/src/runtime/rocksdb-binding.js').then((binding) => binding.installMarkedBinary())"
+const MARK = "import('./dist/src/runtime/rocksdb/rocksdb-binding.js').then((binding) => binding.installMarkedBinary())"
 
 /** Loads the binding and uses it once, in a directory given as argument. */
 const PROBE = `

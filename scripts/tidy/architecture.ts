@@ -201,18 +201,18 @@ export const FOLDERS_OF_ALTERNATIVES: readonly string[] = [
 
 /** Where a third-party package may be imported in src and roles: beginnings of paths, or '*' and an ending. A new one needs a reason in docs/decisions. */
 export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
-  rocksdb: ['src/runtime/rocksdb-'],
-  'level-rocksdb': ['src/runtime/rocksdb-'],
+  rocksdb: ['src/runtime/rocksdb/'],
+  'level-rocksdb': ['src/runtime/rocksdb/'],
   'smol-toml': ['src/runtime/', 'roles/'],
   'prom-client': ['src/runtime/', 'src/server/'],
   ws: ['src/runtime/'],
   hono: ['src/server/'],
-  '@hono/node-server': ['src/server/', 'roles/admin.ts'],
+  '@hono/node-server': ['src/server/', 'roles/wiring/admin.ts'],
   zod: ['src/contract/http/', 'src/server/admin/', 'src/connector/', '*-admin.ts'],
   '@asteasolutions/zod-to-openapi': ['src/server/admin/api-document.ts'],
   '@grpc/grpc-js': ['src/server/grpc/'],
   'mqtt-packet': ['src/protocol/mqtt/codec/', 'src/connector/source/mqtt/'],
-  mqtt: ['roles/mqtt-', 'src/connector/sink/mqtt/'],
+  mqtt: ['roles/command/mqtt-', 'src/connector/sink/mqtt/'],
   pg: ['src/runtime/source/', 'src/runtime/backend/', 'src/connector/sink/postgresql/'],
   mysql2: ['src/runtime/source/', 'src/runtime/backend/', 'src/connector/sink/mysql/'],
   redis: ['src/runtime/source/', 'src/runtime/backend/', 'src/connector/sink/redis/'],

@@ -11,7 +11,7 @@
 //   failure  := why the node could not go on                     in place of the rest
 //
 // Integers are big-endian.
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'

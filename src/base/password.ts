@@ -4,7 +4,7 @@
 //   scrypt := 'scrypt$' N '$' r '$' p '$' salt '$' key                                       salt, key, stored key, server key: base64
 //   scram  := 'SCRAM-SHA-' ('256' | '512') '$' iterations ':' salt '$' stored key ':' server key           (RFC 5803, as PostgreSQL writes it)
 import type { HashDigest, Hashing, ScryptCost } from './port/hashing.ts'
-import { saslprep } from './saslprep.ts'
+import { saslprep } from './text/saslprep.ts'
 
 export interface ScryptPassword {
   readonly kind: 'scrypt'

@@ -2,11 +2,11 @@
 // Puts together what the connections of all protocols share. Names every part and decides nothing.
 import type { Alarms } from '#base/alarms'
 import type { Config } from '#base/config/schema'
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ShareClient } from '#contract/client/share-client'

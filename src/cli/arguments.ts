@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of `robustmq ctl`.
 import { isNodeAddress } from '#base/address'
-import { parseDuration } from '#base/config/duration'
+import { parseDuration } from '#base/config/text/duration'
 import type { NodeId } from '#base/port/peer-transport'
 
 /** What is to be done in the cluster. */

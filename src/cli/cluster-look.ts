@@ -53,7 +53,7 @@ export interface ClusterPicture {
 
 export const isMember = ({ voters, learners }: GroupPicture, node: NodeId): boolean => voters.includes(node) || learners.includes(node)
 
-/** Groups of logs have ids from here on (roles/group-ids.ts). */
+/** Groups of logs have ids from here on (roles/wiring/group-ids.ts). */
 const LOGS_FROM = 0x1000
 
 /** False for a log and a node of the metadata alone, which would never catch up. One that does not answer may have all. */

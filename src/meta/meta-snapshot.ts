@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The metadata as pairs for a snapshot in an archive, and what a new cluster makes of them.
-import { readUint64, uint64Bytes } from '#base/bytes'
-import { pagesOf } from '#base/kv-pages'
+import { readUint64, uint64Bytes } from '#base/binary/bytes'
+import { pagesOf } from '#base/collection/kv-pages'
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { StorageType } from '#contract/client/engine-client'
 import { decodeApplied } from './codec/applied-codec.ts'

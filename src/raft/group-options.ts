@@ -3,7 +3,7 @@
 import type { GroupId, NodeId, Term } from './core/message.ts'
 import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
 import type { PeerLink } from './peer/group-peers.ts'
-import type { WritingGroup } from './write-pipeline.ts'
+import type { WritingGroup } from './writing/write-pipeline.ts'
 
 /** An answer of another replica is awaited for so many times the timeout of an election. */
 export const ANSWER_TIMEOUTS = 3

@@ -3,9 +3,9 @@
 import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
 import type { GroupDriver } from './group.ts'
-import { LogReclaimer } from './log-reclaimer.ts'
+import { LogReclaimer } from './writing/log-reclaimer.ts'
 import type { LogScrub, LogStore, LogUsage, Pace, RecoveredGroup } from './log-store.ts'
-import { WritePipeline } from './write-pipeline.ts'
+import { WritePipeline } from './writing/write-pipeline.ts'
 
 export interface LaneOptions {
   /** Label of the metrics. */

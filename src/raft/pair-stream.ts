@@ -4,7 +4,7 @@
 //   stream := pair* end                         cut anywhere into chunks
 //   pair   := key-bytes-u32 value-bytes-u32 key value
 //   end    := 0-u32 8-u32 pairs-u64             a stream without it is cut short, which is never taken for less data (R43)
-import { readUint64, uint64Bytes } from '#base/bytes'
+import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvOperation, KvPair, KvRange } from '#base/port/kv'

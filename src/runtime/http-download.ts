@@ -6,8 +6,8 @@ import { request as requestTls } from 'node:https'
 import * as path from 'node:path'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { fileError } from './file-error.ts'
-import { FileSystemSpace } from './file-system-space.ts'
+import { fileError } from './file/file-error.ts'
+import { FileSystemSpace } from './file/file-system-space.ts'
 import { type HttpOutcome, type HttpRequest, outcomeOf } from './http-caller.ts'
 
 /** A node that is asked for a file may first have to hear from others, and then rests between two pieces of it. */

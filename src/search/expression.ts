@@ -3,7 +3,7 @@
 import type { ASTNode, Compiled, Environment } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LinearRegex } from '#base/linear-regex'
+import { LinearRegex } from '#base/text/linear-regex'
 import { loadOptional } from '#base/optional-package'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'

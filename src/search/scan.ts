@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One request of a question: its walks through the logs, its budget, and its jobs for the thread.
 
-import { within } from '#base/deadline'
+import { within } from '#base/pace/deadline'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts, sums, averages, minima and maxima of messages by interval.
-import { formatDuration } from '#base/config/duration'
+import { formatDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { inTurns } from '#base/turns'
+import { inTurns } from '#base/pace/turns'
 import type { Aggregate, Mistake, SearchRange, Series, SeriesPoint, SeriesQuestion } from '#contract/client/search-client'
 import type { Scan } from './scan.ts'
 import type { Cell } from './sieve-job.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Answers begin one in each turn of the loop, whatever they are, so that a flood of requests delays nobody else on the node for longer than one answer
 // takes. A request that was sent ahead waits for the answer to the one before, so that no peer gets more turns than others.
-import type { LoopShare } from '#base/loop-share'
+import type { LoopShare } from '#base/pace/loop-share'
 
 /** Hardly any client sends several requests ahead; the connection of one that sends more ends. */
 const WAITING_MAX = 8

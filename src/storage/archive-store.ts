@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The store of one archive, whatever its type: it opens the backend at the first call, gives every call a deadline, repeats what failed by chance, and words the failures.
-import { type ArchiveRow, PLACE_KEYS } from '#base/config/archive-check'
-import { ARCHIVE_DEFAULTS } from '#base/config/archive-schema'
+import { type ArchiveRow, PLACE_KEYS } from '#base/config/check/archive-check'
+import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isSame } from '#base/config/reload'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'

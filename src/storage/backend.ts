@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What each type of archive implements, and is given. Deadlines, repetitions and the hiding of secrets are not its job: see archive-store.ts.
-import type { ArchiveRow } from '#base/config/archive-check'
+import type { ArchiveRow } from '#base/config/check/archive-check'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Backends } from '#base/port/backends'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The archives that the [[archive]] tables of a node name. Nothing is read, loaded or connected before the first call to a store.
 import type { Component } from '#base/component'
-import { type ArchiveRow, conflictsWithNode } from '#base/config/archive-check'
-import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/archive-schema'
+import { type ArchiveRow, conflictsWithNode } from '#base/config/check/archive-check'
+import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/section/archive-schema'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Archive, Archives } from '#contract/client/pack-store'

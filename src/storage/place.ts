@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // From a table to the place that it means: its secrets are read when it is first used, and kept out of all that is told about it.
-import { type ArchiveRow, expectedOfUrl } from '#base/config/archive-check'
-import { ARCHIVE_DEFAULTS } from '#base/config/archive-schema'
+import { type ArchiveRow, expectedOfUrl } from '#base/config/check/archive-check'
+import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { messageOf } from '#base/error'
-import { percentDecoded } from '#base/percent-decoded'
-import { fillSecrets, SECRETS_DIRECTORY, shownUrl } from '#base/secret-reference'
+import { percentDecoded } from '#base/text/percent-decoded'
+import { fillSecrets, SECRETS_DIRECTORY, shownUrl } from '#base/text/secret-reference'
 import { type ArchivePorts, misconfigured, type Place } from './backend.ts'
 
 const SECRET_KEYS = ['url', 'accessKey', 'secretKey', 'sessionToken', 'password'] as const

@@ -4,7 +4,7 @@
 //   node dist/test/bench/node-streams.js [SECONDS FOR EACH SIZE = 3]
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import type { DuplexListener, RpcDuplex } from '#contract/client/rpc'
+import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import { CryptoRandom, NodeClock } from '#runtime'
 import { createClusterGrpc } from '#server'
 

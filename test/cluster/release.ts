@@ -38,14 +38,14 @@ const MODULES: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
   older: {
     ...SINGLE_MODULES,
     '/src/meta/program-version.js': programVersion(1),
-    '/src/server/grpc/protocol-version.js': protocolUpTo(1),
+    '/src/server/grpc/wire/protocol-version.js': protocolUpTo(1),
     // An entry with a command that is unknown ends the process.
     '/src/meta/machine/member.js': 'export class MemberMachine { commandTypes = [] }',
   },
   newer: {
     ...SINGLE_MODULES,
     '/src/meta/program-version.js': programVersion(2),
-    '/src/server/grpc/protocol-version.js': protocolUpTo(2),
+    '/src/server/grpc/wire/protocol-version.js': protocolUpTo(2),
   },
 }
 

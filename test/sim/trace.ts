@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What happened in a world, as a running hash (T5) and, when recording, as lines for a reader.
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { scramble } from './random.ts'
 
 const LINES_MAX = 20_000

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/rpc'
+import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/cluster/rpc'
 
 /** Opens streams of node 1, which started once, to the service `Test` of node 2. Node 3 is not there. */
 export type OpenDuplex = (call: string, listener: DuplexListener, to?: number) => RpcDuplex

@@ -3,8 +3,8 @@
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
-import type { EveryNode } from '#contract/client/every-node'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { SnapshotReport } from '../snapshot/snapshots.ts'
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sources of [authentication]: their order, and what must hold between their keys.
-import { BUILT_IN_USERS } from './authentication-schema.ts'
+import { BUILT_IN_USERS } from './section/authentication-schema.ts'
 import type { Conflict } from './problem.ts'
-import { repetitionsOf } from './repetition.ts'
+import { repetitionsOf } from './check/repetition.ts'
 import { type Config, rowPath } from './schema.ts'
 
 export type AuthenticationSettings = Config['authentication']

@@ -2,8 +2,8 @@
 // The kinds of configuration keys: what each accepts, and how its values are written.
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
-import { formatDuration, parseDuration } from './duration.ts'
-import { formatSize, parseSize } from './size.ts'
+import { formatDuration, parseDuration } from './text/duration.ts'
+import { formatSize, parseSize } from './text/size.ts'
 import { listed, plain, spelling } from './text/plain.ts'
 
 /** What is accepted as a value, and how it is written. */

@@ -2,18 +2,18 @@
 // Builds the configuration from its layers: defaults, file, what was set at run time, environment, command line. The later layer wins; mistakes of every layer are told, all at once.
 import { onlyServesClients } from '../broker-node.ts'
 import { SOURCE_LISTS } from './authentication.ts'
-import { checkLists, checkRelations } from './check.ts'
+import { checkLists, checkRelations } from './check/check.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
 import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
-import { nearest } from './nearest.ts'
+import { nearest } from './text/nearest.ts'
 import { type ConfigProblem, formatSource, type Source, showShape, showValue } from './problem.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
 import type { RuntimeValues } from './runtime-keys.ts'
 import { buildConfig, type Config, type KeyPlace, keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from './schema.ts'
 import { withHome } from './text/place.ts'
 import { spelling, unquoted } from './text/plain.ts'
-import { lineInTable, type TableLines, tomlLines } from './toml-lines.ts'
+import { lineInTable, type TableLines, tomlLines } from './text/toml-lines.ts'
 
 export interface ConfigFile {
   /** As the user named it. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which keys can be set for all nodes while they run: those that may be the same for all, and hold no secret, as their history is kept.
-import { nearest } from './nearest.ts'
+import { nearest } from './text/nearest.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { spelling } from './text/plain.ts'
 

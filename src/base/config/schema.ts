@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Every key of the configuration: the one place that names it, its type, default, range and meaning. config.toml is generated from it.
 import { isValidFilter } from '../topic-filter.ts'
-import { ADMIN } from './admin-schema.ts'
-import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './archive-schema.ts'
-import { AUTHENTICATION } from './authentication-schema.ts'
-import { CLUSTER, CLUSTER_NODE, META_TIMING } from './cluster-schema.ts'
-import { CONNECTORS } from './connector-schema.ts'
-import { KAFKA } from './kafka-schema.ts'
+import { ADMIN } from './section/admin-schema.ts'
+import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './section/archive-schema.ts'
+import { AUTHENTICATION } from './section/authentication-schema.ts'
+import { CLUSTER, CLUSTER_NODE, META_TIMING } from './section/cluster-schema.ts'
+import { CONNECTORS } from './section/connector-schema.ts'
+import { KAFKA } from './section/kafka-schema.ts'
 import {
   boolean,
   choice,
@@ -23,13 +23,13 @@ import {
   text,
   type ValueOf,
 } from './key.ts'
-import { LISTENERS, SIMPLE_LISTENERS, TLS } from './listener-schema.ts'
-import { AUTO_SUBSCRIBE, REWRITE } from './message-schema.ts'
-import { ALARM, TRACING } from './monitoring-schema.ts'
-import { BROKER, LIMITS, MQTT_OPERATION } from './operation-schema.ts'
-import { PAYLOAD_SCHEMA } from './payload-schema.ts'
-import { SECURITY } from './security-schema.ts'
-import { SHARED } from './shared-schema.ts'
+import { LISTENERS, SIMPLE_LISTENERS, TLS } from './section/listener-schema.ts'
+import { AUTO_SUBSCRIBE, REWRITE } from './section/message-schema.ts'
+import { ALARM, TRACING } from './section/monitoring-schema.ts'
+import { BROKER, LIMITS, MQTT_OPERATION } from './section/operation-schema.ts'
+import { PAYLOAD_SCHEMA } from './section/payload-schema.ts'
+import { SECURITY } from './section/security-schema.ts'
+import { SHARED } from './section/shared-schema.ts'
 import { DIRECTORY, HOST } from './text/place.ts'
 
 /** What they are called in the documents of RobustMQ. */

@@ -3,7 +3,7 @@
 import type { ConfigProblem, Source } from './problem.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
-import { checkSecurity } from './security-check.ts'
+import { checkSecurity } from './check/security-check.ts'
 
 export type UserRow = Config['security']['users'][number]
 export type RuleRow = Config['security']['acl'][number]

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A [[topic]] table that does not come from a file: read and refused as if it did.
-import { conflictsInTopic } from './archive-check.ts'
+import { conflictsInTopic } from './check/archive-check.ts'
 import { type ConfigProblem, type Source, showValue } from './problem.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'

@@ -3,8 +3,8 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
-import type { ClientDirectory, ConnectedClient } from '#contract/client/client-directory'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { ClientDirectory, ConnectedClient } from '#contract/client/directory/client-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 
 const TRAFFIC = z.object({ sent: z.number().int(), received: z.number().int(), sentRate: z.number(), receivedRate: z.number() })

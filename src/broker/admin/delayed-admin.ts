@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import type { DelayedEntry, DelayedKey } from '#contract/client/delayed-client'
 import { type ApiRoute, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 

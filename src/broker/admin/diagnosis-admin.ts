@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that says why a client gets no messages of a topic.
 import { z } from 'zod'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { Diagnosis } from '../diagnosis/delivery-check.ts'

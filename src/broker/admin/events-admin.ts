@@ -3,10 +3,10 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LiveFeed } from '#base/live-feed'
+import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock } from '#base/port/clock'
-import { formatRfc3339 } from '#base/rfc3339'
-import type { EveryNode } from '#contract/client/every-node'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, eventRoute, NODE_QUERY, TIME } from '#contract/http/route'
 import { type BrokerEvent, type BrokerEvents, EVENT_NAMES, type EventName } from '../system/events.ts'
 

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import type { MessageClient, MessageProperties, ReadStart, StoredMessage } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
 import { type ApiRoute, COUNT_GIVEN, JSON_VALUE, route, TIME, withField } from '#contract/http/route'

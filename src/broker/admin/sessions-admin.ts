@@ -3,8 +3,8 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
-import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/session-directory'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
 import { type ApiRoute, FLAG_GIVEN, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 

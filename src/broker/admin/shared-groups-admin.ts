@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that lists shared groups.
 import { z } from 'zod'
-import type { SharedGroup, SharedGroupDirectory } from '#contract/client/shared-group-directory'
+import type { SharedGroup, SharedGroupDirectory } from '#contract/client/directory/shared-group-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route } from '#contract/http/route'
 import { WAITING, waitingOf } from './sessions-admin.ts'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that names the subscribers to whom messages take longest.
 import { z } from 'zod'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 import type { SlowSubscription } from '../metric/slow-subscriptions.ts'
 

@@ -2,7 +2,7 @@
 // The route that lists subscriptions, also those of clients that are away.
 import { z } from 'zod'
 import { hasWildcard } from '#base/topic-filter'
-import type { ClientSubscription, SubscriptionDirectory, SubscriptionPlace } from '#contract/client/subscription-directory'
+import type { ClientSubscription, SubscriptionDirectory, SubscriptionPlace } from '#contract/client/directory/subscription-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route } from '#contract/http/route'
 import { parseShared } from '#messaging'
 

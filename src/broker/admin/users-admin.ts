@@ -7,7 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
 import type { Ports } from '#base/port/ports'
-import { userNameOf } from '#base/saslprep'
+import { userNameOf } from '#base/text/saslprep'
 import { type ApiRoute, FIRST_QUERY, firstOf, listOf, RequestProblem, route } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
 

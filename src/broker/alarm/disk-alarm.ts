@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Holds publishers up while the disk is nearly full: a full disk ends the process, and with it those who could empty the logs by reading them.
 import type { Alarms } from '#base/alarms'
-import { formatSize } from '#base/config/size'
+import { formatSize } from '#base/config/text/size'
 import { diskLimits, metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'

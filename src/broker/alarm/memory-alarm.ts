@@ -2,7 +2,7 @@
 // Holds publishers up while the process has nearly all the memory that it may have: beyond that it is ended, by V8 or by the operating system, and with
 // it the consumers that would relieve it.
 import type { Alarms } from '#base/alarms'
-import { formatSize } from '#base/config/size'
+import { formatSize } from '#base/config/text/size'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Memory } from '#base/port/memory'

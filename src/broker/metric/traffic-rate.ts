@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How much goes over one connection now. Its totals are noted from time to time, and compared with those of the moment when somebody asks: nothing is
 // counted for it.
-import type { ClientTraffic, ConnectedClient } from '#contract/client/client-directory'
+import type { ClientTraffic, ConnectedClient } from '#contract/client/directory/client-directory'
 
 const NOTHING: ClientTraffic = Object.freeze({ messages: 0, bytes: 0 })
 /** What comes within the first moments is no flood. */

@@ -3,7 +3,7 @@
 // subscriber that keeps up otherwise needs a moment to take what was sent. Back-pressure before memory and before loss (DESIGN 6). Only those who feed a congested subscriber
 // wait for it, and not for long: one that is slow holds nobody up.
 import type { Clock } from '#base/port/clock'
-import { RESTING_BYTES } from '#base/write-budget'
+import { RESTING_BYTES } from '#base/pace/write-budget'
 
 export interface Pausable {
   /** Reads on. */

@@ -2,8 +2,8 @@
 // The clients that are connected to this broker, in the order of their ids: for those who operate it.
 import { hostOf } from '#base/address'
 import type { Clock, Timer } from '#base/port/clock'
-import { SortedKeys } from '#base/sorted-keys'
-import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/client-directory'
+import { SortedKeys } from '#base/collection/sorted-keys'
+import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 
 /** What there is between the broker and a client. */

@@ -5,7 +5,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import { CompiledSchemas } from './compiled-schemas.ts'
 import { identityOf, type SchemaSource } from './schema-identity.ts'
 import { type CompiledSchema, type Misfit, misfit, PAYLOAD_BYTES_MAX } from './schema-language.ts'

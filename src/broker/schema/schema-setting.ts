@@ -2,7 +2,7 @@
 // A choice that the cluster keeps for each subject, and once for all subjects without one of their own: the compatibility, and the mode.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 
 export const COMPATIBILITIES = [
   'backward',

@@ -6,7 +6,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
 import { SCHEMA_TYPES } from './schema-languages.ts'
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about the schemas of payloads. Administrators create them: the libraries that read schemas make programs of them.
 import { z } from 'zod'
-import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/payload-schema'
+import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/section/payload-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, COUNT_GIVEN, FIRST_QUERY, firstOf, listOf, route, TIME, withField } from '#contract/http/route'
 import type { SchemaGuards } from './schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'

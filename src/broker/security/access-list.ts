@@ -3,7 +3,7 @@
 import type { Config } from '#base/config/schema'
 import { filterLevels } from '#base/filter-relation'
 import type { Clock } from '#base/port/clock'
-import { inTurns } from '#base/turns'
+import { inTurns } from '#base/pace/turns'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { ClientRights, decidesSubscribe } from './client-rights.ts'
 import { RuleIndex } from './rule-index.ts'

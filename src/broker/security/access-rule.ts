@@ -3,7 +3,7 @@
 import type { Config } from '#base/config/schema'
 import { type FilterLevels, filterLevels } from '#base/filter-relation'
 import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
-import { userNameOf } from '#base/saslprep'
+import { userNameOf } from '#base/text/saslprep'
 
 /** Who a client is, as far as it was verified. */
 export interface Principal {

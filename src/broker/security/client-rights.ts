@@ -2,7 +2,7 @@
 // What one client may do under one set of rules. Decisions on topics are remembered: publishing costs a look-up for each change of topic.
 
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import { hasWildcard, matches } from '#base/topic-filter'
 import type { ClientRule } from './access-rule.ts'
 import { RuleIndex } from './rule-index.ts'

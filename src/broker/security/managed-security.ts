@@ -2,7 +2,7 @@
 // Users, rules and bans that are made while nodes run: the cluster keeps them, and every node follows. Those of the configuration file stay in force beside them.
 import { readRule, readUser, type UserRow } from '#base/config/security-table'
 import type { Clock, Timer } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { type Ban, readBan } from './ban-list.ts'
 import type { SecuritySettings } from './security.ts'
 

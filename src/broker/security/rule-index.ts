@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Access rules, found by topic: for long lists of rules, and for clients that publish to so many topics that decisions cannot be remembered.
-import { FilterList } from '#base/filter-list'
+import { FilterList } from '#base/collection/filter-list'
 import type { ClientRule } from './access-rule.ts'
 
 export class RuleIndex {

@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { parseStoredPassword, type StoredPassword } from '#base/password'
-import { userNameOf } from '#base/saslprep'
+import { userNameOf } from '#base/text/saslprep'
 import type { WillAuthor } from '#contract/record/session'
 import type { AccessRule } from './access-rule.ts'
 

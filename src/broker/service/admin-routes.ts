@@ -2,10 +2,10 @@
 // The part of a broker in the admin API: gives each resource what it asks, of all nodes.
 import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
-import type { EveryNode } from '#contract/client/every-node'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { SearchClient } from '#contract/client/search-client'
-import type { TopicDirectory } from '#contract/client/topic-directory'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { ApiRoute } from '#contract/http/route'
 import type { DelayedMessages, Publisher, ShardRouter, ShardStore, ShareRegistry } from '#messaging'
 import { banRoutes } from '../admin/bans-admin.ts'

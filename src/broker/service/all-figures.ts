@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The counts of all brokers together.
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { Counts, CountsOfNodes } from '../admin/stats-admin.ts'
 import { type DelayCounts, sumOf } from '../metric/recent-latency.ts'
 import type { Latencies, SystemFigures } from '../system/system-values.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The shared groups of the cluster: each is listed by the broker that hands it out.
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
-import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/shared-group-directory'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
 import { compareKeys, mergePages } from './merged-page.ts'
 
 const questionsOf = (groups: SharedGroupDirectory) => ({

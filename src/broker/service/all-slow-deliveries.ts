@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The subscribers of all brokers to whom messages take longest.
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { SlowDelivery, SlowestDeliveries } from '../admin/slow-subscriptions-admin.ts'
 
 interface LocalDeliveries {

@@ -2,7 +2,7 @@
 // How many messages come for topics, at all brokers together. Each counts those that were published to it.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { TopicCount, TopicTraffic } from '#messaging'
 import type { BusiestTopics, TopicFlow } from '../admin/topic-metrics-admin.ts'
 

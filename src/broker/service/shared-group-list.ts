@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shared groups as operators see them: their members, and what waits in the logs.
-import type { LogBacklog } from '#contract/client/session-directory'
-import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/shared-group-directory'
+import type { LogBacklog } from '#contract/client/directory/session-directory'
+import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
 import type { ShardStore, ShareGroup, ShareRegistry } from '#messaging'
 import { countBacklog } from './log-backlog.ts'
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Subscriptions as operators see them: the brokers are asked for those of connected clients, the others are read from the metadata.
-import { lowest } from '#base/lowest'
+import { lowest } from '#base/collection/lowest'
 import { matches } from '#base/topic-filter'
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type {
   ClientSubscription,
@@ -10,7 +10,7 @@ import type {
   SubscriptionFilter,
   SubscriptionPage,
   SubscriptionPlace,
-} from '#contract/client/subscription-directory'
+} from '#contract/client/directory/subscription-directory'
 import type { Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'

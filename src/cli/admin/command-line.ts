@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of `robustmq ctl`, read by the table of commands.
-import { nearest } from '#base/config/nearest'
+import { nearest } from '#base/config/text/nearest'
 import { type Command, type Form, type Option, option } from './command.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 

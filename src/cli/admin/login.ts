@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Who asks: a token of the environment, the login that is kept for the address, or on the machine of the node the password that the node itself wrote.
 // The file of logins: {"url": the last address, "logins": {address: {"username", "token", "expiresAt"}}}. A token is sent to its own address only.
-import { parseRfc3339 } from '#base/rfc3339'
+import { parseRfc3339 } from '#base/text/rfc3339'
 import { type Answer, callAdmin, type Target } from './admin-client.ts'
 import { type CommonOptions, findCommand } from './command-line.ts'
 import type { ConfiguredNode, Shell } from './shell.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of `robustmq pub` and `robustmq sub`, read by the table of options.
-import { nearest } from '#base/config/nearest'
+import { nearest } from '#base/config/text/nearest'
 import { type MessageOption, type OptionForm, optionsOf } from './message-options.ts'
 import type { Qos } from './mqtt-client.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Messages as `robustmq sub` writes them. Payloads and topics are any bytes of others, and a terminal obeys some of them: those are written as escapes.
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import type { Message } from './mqtt-client.ts'
 

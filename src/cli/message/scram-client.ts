@@ -2,7 +2,7 @@
 // The client's side of SCRAM (RFC 5802, RFC 7677): proves that it knows the password without sending it, and wants the same proof of the broker.
 import { preparedPassword } from '#base/password'
 import type { HashDigest, Hashing } from '#base/port/hashing'
-import { saslprep } from '#base/saslprep'
+import { saslprep } from '#base/text/saslprep'
 import { wrong } from './wrong-use.ts'
 
 const DIGESTS: ReadonlyMap<string, HashDigest> = new Map([

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Values of the admin API as people read them. All texts are printable.
-import { formatRfc3339, parseRfc3339 } from '#base/rfc3339'
+import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
 import { Table } from './table.ts'
 import { printable, printableJson } from './terminal-text.ts'
 

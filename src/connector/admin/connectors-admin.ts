@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, JSON_VALUE, MISSING_NODES, missingIn, route, TIME, withField } from '#contract/http/route'
 import { NAME } from './connector-name.ts'
 import type { ConnectorService, ConnectorState } from './connector-service.ts'

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, route, TIME } from '#contract/http/route'
 import type { Letter } from '../run/letter-box.ts'
 import { NAME } from './connector-name.ts'

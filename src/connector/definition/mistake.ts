@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is wrong with the table of a connector, key by key, in the words that the rest of the configuration has for it.
 import type { z } from 'zod'
-import { nearest } from '#base/config/nearest'
+import { nearest } from '#base/config/text/nearest'
 
 export interface Mistake {
   /** 'headers.accept' */

@@ -4,7 +4,7 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
-import { fillSecrets, SECRET_REFERENCE, SECRETS_DIRECTORY } from '#base/secret-reference'
+import { fillSecrets, SECRET_REFERENCE, SECRETS_DIRECTORY } from '#base/text/secret-reference'
 
 /** Variables whose names begin with it are for connectors. */
 export const VARIABLE_PREFIX = 'CONNECTOR_'

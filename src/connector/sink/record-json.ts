@@ -2,7 +2,7 @@
 // A record as a JSON object: what targets get that take JSON and were told nothing else.
 //
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from './sink.ts'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kinds of settings that several sinks have, for their schemas.
 import { z } from 'zod'
-import { parseDuration } from '#base/config/duration'
+import { parseDuration } from '#base/config/text/duration'
 import { isLinkLocal } from '#base/ip-network'
 import { parseTemplate, type Template } from './template.ts'
 

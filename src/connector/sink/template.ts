@@ -6,7 +6,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from './sink.ts'
 

@@ -5,7 +5,7 @@
 import type { BrokerIdentity, Cursor, ExpirySeconds, Session, SessionKey, SessionUser, Subscription, Will } from '../record/session.ts'
 import type { DelayedClient } from './delayed-client.ts'
 import type { ExclusiveClient } from './exclusive-client.ts'
-import type { CataloguedLog, LogCatalogue, LogCreation } from './log-catalogue.ts'
+import type { CataloguedLog, LogCatalogue, LogCreation } from './cluster/log-catalogue.ts'
 
 export interface OpenSessionRequest extends SessionKey {
   readonly owner: BrokerIdentity

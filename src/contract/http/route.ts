@@ -4,8 +4,8 @@
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { fromPathSegment } from '#base/path-segment'
-import { parseRfc3339 } from '#base/rfc3339'
+import { fromPathSegment } from '#base/text/path-segment'
+import { parseRfc3339 } from '#base/text/rfc3339'
 
 /** Each role may do what those before it may: look, then act on clients and messages, then change who may do what. */
 export const ROLES = ['viewer', 'operator', 'admin'] as const
@@ -198,7 +198,7 @@ const namesIn = (segments: Readonly<Record<string, string>>): Readonly<Record<st
 
 // ---- what many routes have in common
 
-/** A point in time in an answer: base/rfc3339 writes it. */
+/** A point in time in an answer: base/text/rfc3339 writes it. */
 export const TIME = z.string().meta({ format: 'date-time' })
 
 /** A point in time in a request; handlers get milliseconds since 1970. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A batch of one packed record. Its size is known beforehand, so the payload is copied once, where the builder would copy it twice.
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { AT, BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
 import type { PackedFields } from './packed-record.ts'
 import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, packedRecordBytes, RecordBatch, writePackedRecord } from './record-batch.ts'

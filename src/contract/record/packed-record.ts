@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A packed record holds many messages in the format of the protocol that brought them, often compressed, and takes a position for each. Logs store, copy and read it whole, and know
 // of its content only what its fields say (D-801). `record-batch` has the grammar.
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 
 export interface PackedFields {
   /** Positions that the record takes, at least one. Compaction may leave fewer messages in it. */

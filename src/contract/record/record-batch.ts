@@ -16,9 +16,9 @@
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
 // A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
 import { assert } from '#base/assert'
-import { ByteCopier } from '#base/byte-copier'
-import { getUint16, getUint32, readUint64, setUint16, setUint32, writeUint64 } from '#base/bytes'
-import { crc32c } from '#base/crc32c'
+import { ByteCopier } from '#base/binary/byte-copier'
+import { getUint16, getUint32, readUint64, setUint16, setUint32, writeUint64 } from '#base/binary/bytes'
+import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, PACKED_BATCH_VERSION, writeBatchHeader } from './batch-header.ts'

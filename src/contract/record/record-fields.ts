@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which fields a record has, and those that it may do without, as they are written. `record-batch` has the grammar.
-import { writeUint64 } from '#base/bytes'
+import { writeUint64 } from '#base/binary/bytes'
 
 /** Attributes of a record: the low two bits are the QoS. */
 export const ATTRIBUTE = {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Steps over the records of a batch by spans: neighbouring records of one topic. Looks at nothing but length, topic and count of a record.
-import { getUint16, getUint32 } from '#base/bytes'
+import { getUint16, getUint32 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { BATCH_HEADER_BYTES, positionsAt, RECORD_HEADER_BYTES, type RecordBatch } from './record-batch.ts'

@@ -2,7 +2,7 @@
 // Routes about the logs as each node has them, and damage in them.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode } from '#contract/client/every-node'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, COUNT_GIVEN, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 
 /** What is shown of a log. */

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
-import type { StoredTopic, TopicDirectory } from '#contract/client/topic-directory'
+import type { StoredTopic, TopicDirectory } from '#contract/client/directory/topic-directory'
 import { type ApiRoute, PAGE_QUERY, pageOf, route, withField } from '#contract/http/route'
 
 const TOPIC = z

@@ -3,8 +3,8 @@
 import { isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
-import type { TopicDirectory } from '#contract/client/topic-directory'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 
 /** Going through the index of a large topic takes a while. */
 const ANSWER_MS = 10_000

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the settings of topics say about archives: which topics go where, and how long they are kept here and there.
 
-import { FilterList } from '#base/filter-list'
+import { FilterList } from '#base/collection/filter-list'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Archives } from '#contract/client/pack-store'
 import { Selection, type SelectionRule } from '../log/archived/selection.ts'
-import { FilterSet } from '../log/filter-set.ts'
+import { FilterSet } from '../log/read/filter-set.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** With more pairs of tables than this, nobody looks which of them have topics in common. */

@@ -3,7 +3,7 @@
 // one, in order: it knows by their numbers which of them it has.
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { AppendNumber, NumberedOutcome } from '../log/append-number.ts'
+import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.ts'
 
 /** 'lost': whoever had the batch will not tell what became of it. */
 export type LeaderAnswer = NumberedOutcome | { readonly kind: 'lost' }

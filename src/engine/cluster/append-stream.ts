@@ -3,9 +3,9 @@
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/rpc'
+import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { AppendNumber } from '../log/append-number.ts'
+import type { AppendNumber } from '../log/append/append-number.ts'
 import type { LeaderAnswer } from './append-lane.ts'
 import { decodeAnswers, encodeRequest } from './append-wire.ts'
 

@@ -5,12 +5,12 @@
 //   answer  := log u32 | number u64 | kind u8 | position u64                    the position is 0 but for 'appended'
 //
 // A frame holds one request, or any number of answers. All integers are big-endian. Who writes is known from the connection.
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
-import type { AppendNumber, NumberedOutcome } from '../log/append-number.ts'
+import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.ts'
 
 const REQUEST_HEADER_BYTES = 28
 const ANSWER_BYTES = 21

@@ -3,12 +3,12 @@
 // learns which lives are fenced before it is given a will: from then on it refuses their batches (D-465).
 //
 //   request := log u32 | (node u32 | first boot that may write u64)*             answer := nothing
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { Fence } from '../log/append-number.ts'
+import type { Fence } from '../log/append/append-number.ts'
 
 export const FENCE_CALL = 'fence'
 

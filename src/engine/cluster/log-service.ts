@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What this node does for others as the leader of logs: it takes their batches and fences, and tells when retained values are in the metadata.
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer, RpcService, UnaryHandler } from '#contract/client/rpc'
-import type { Fence } from '../log/append-number.ts'
+import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer, RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
+import type { Fence } from '../log/append/append-number.ts'
 import type { ReplicaHere } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
 import { type AppendAnswer, decodeRequest, encodeAnswers } from './append-wire.ts'

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/rpc'
+import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
 import { decodePassed, encodeChange, type FilterChange } from './passing-wire.ts'

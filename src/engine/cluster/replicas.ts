@@ -5,7 +5,7 @@ import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { Proposer } from '../log/append.ts'
+import type { Proposer } from '../log/append/append.ts'
 
 /** The group of such a log. */
 export interface ReplicaGroup extends Proposer {

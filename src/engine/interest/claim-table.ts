@@ -2,7 +2,7 @@
 // From which position on the records of a topic are owed to somebody, as of one moment. Filters are kept as a tree, and sessions with the same filter as one.
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { Claims } from '../log/clearing.ts'
+import type { Claims } from '../log/care/clearing.ts'
 
 const NOTHING = Number.POSITIVE_INFINITY
 

@@ -4,7 +4,7 @@ import { assert } from '#base/assert'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { CommitListener } from '../log/stripe-machine.ts'
-import { Unpacker } from '../log/unpacker.ts'
+import { Unpacker } from '../log/read/unpacker.ts'
 import { InterestTable } from './interest-table.ts'
 import { ShareTable } from './share-table.ts'
 

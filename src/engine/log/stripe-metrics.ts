@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the logs of one storage type count. The names are declared in service/engine-metrics.ts.
 import type { Counter, Histogram } from '#base/port/metrics'
-import type { PlanCounters } from './catch-up.ts'
+import type { PlanCounters } from './read/catch-up.ts'
 
 export interface StripeMetrics {
   readonly appendedRecords: Counter

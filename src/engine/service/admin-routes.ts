@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The part of the engine in the admin API: gives each resource what it asks.
-import type { EveryNode } from '#contract/client/every-node'
-import type { TopicDirectory } from '#contract/client/topic-directory'
+import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { ApiRoute } from '#contract/http/route'
 import { type Storage, storageRoutes } from '../admin/storage-admin.ts'
 import { topicRoutes } from '../admin/topics-admin.ts'

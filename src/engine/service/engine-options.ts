@@ -6,11 +6,11 @@ import type { LogDescription } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { StateMachine } from '#raft'
 import type { ArchiveOptions } from '../archive/archiving.ts'
-import type { AppendReserve } from '../log/append.ts'
-import type { ScrubbedPlaces } from '../log/scrubber.ts'
-import type { TopicLimits } from '../log/topic-retention.ts'
-import type { PlaceLog } from './replica-care.ts'
-import type { RoomOptions } from './room-keeper.ts'
+import type { AppendReserve } from '../log/append/append.ts'
+import type { ScrubbedPlaces } from '../log/care/scrubber.ts'
+import type { TopicLimits } from '../log/care/topic-retention.ts'
+import type { PlaceLog } from './care/replica-care.ts'
+import type { RoomOptions } from './care/room-keeper.ts'
 
 export interface EngineOptions {
   readonly node: NodeId

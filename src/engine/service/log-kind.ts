@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a log is, for those who lay out data without an engine that runs.
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import { stripeNamed } from './late-stripe.ts'
+import { stripeNamed } from './own/late-stripe.ts'
 import { STORAGE_TYPES } from './log-table.ts'
 
 export interface LogKind {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which logs there are: the stripes, as many of each storage type as ever, those that come later in a cluster, and the logs that belong to one topic or are partitions of one, which come and go.
 import { assert, must } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { hasWildcard, matches } from '#base/topic-filter'
 import {
   type LogDescription,
@@ -12,7 +12,7 @@ import {
   type StorageType,
 } from '#contract/client/engine-client'
 import type { Stripe } from '../log/stripe.ts'
-import { nameOfStripe, stripeNamed } from './late-stripe.ts'
+import { nameOfStripe, stripeNamed } from './own/late-stripe.ts'
 import { nameOfPartition, partitionNamed } from './partition/partition-name.ts'
 
 /** Stripes are numbered type by type in this order, which is never changed: sessions keep the numbers. */

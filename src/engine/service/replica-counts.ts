@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // How many nodes vote in which log of a cluster. All others have a copy too, which follows.
-import { FilterList } from '#base/filter-list'
+import { FilterList } from '#base/collection/filter-list'
 import type { LogDescription } from '#contract/client/engine-client'
 
 /** Of the stripes that are there from the beginning. Topics that are to have another number share stripes that come when they are needed. */

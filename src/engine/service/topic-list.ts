@@ -4,9 +4,9 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasWildcard, matches } from '#base/topic-filter'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
-import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/topic-directory'
-import type { Topic } from '../log/topic.ts'
-import { sizeOfTopic } from '../log/topic-size.ts'
+import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/directory/topic-directory'
+import type { Topic } from '../log/topic/topic.ts'
+import { sizeOfTopic } from '../log/topic/topic-size.ts'
 import type { LogTable } from './log-table.ts'
 
 /** Ids that one page looks at, when a filter or removed topics leave most of them out. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One subscriber's progress through the logs (D5). At the tail it is fed from memory; when it has no room it keeps a position and nothing
 // else, and reads from the log until it has caught up.
-import { LazyMap, LazySet } from '#base/lazy-map'
+import { LazyMap, LazySet } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { atMost, type Loss } from '#contract/client/loss'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'

@@ -3,7 +3,7 @@
 //
 // Messages wait in the logs, so there is no queue to drop from: the backlog is read twice, first to count it and then to deliver what is left. That happens
 // only where their number is limited, and costs no memory but 16 bytes for each message that the limit lets through.
-import { Heap } from '#base/heap'
+import { Heap } from '#base/collection/heap'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { OfflineLimit } from '../directory/shard-router.ts'

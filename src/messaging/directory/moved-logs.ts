@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logs in which somebody has got further than its saved cursors say. A save costs what has moved, however many logs there are.
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
 export class MovedLogs {

@@ -2,7 +2,7 @@
 // Which log a message goes to: decides between durable and memory storage (D3) and between a log of its own and a shared one (D2), topic settings
 // before those of the cluster.
 
-import { FilterList } from '#base/filter-list'
+import { FilterList } from '#base/collection/filter-list'
 import { type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'

@@ -2,7 +2,7 @@
 // Which node of a cluster does what is due: the one that leads the data group, once it knows all that was done there. The others put it aside, for the case that they come to lead the group.
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
-import type { StateWatch } from '#contract/client/state-watch'
+import type { StateWatch } from '#contract/client/cluster/state-watch'
 
 /** Between two looks at who leads. */
 const REVIEW_MS = 1_000

@@ -5,9 +5,9 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
-import type { ClusterStanding } from '#contract/client/cluster-standing'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { Displace } from '#contract/client/meta-client'
-import type { RpcClient, RpcService } from '#contract/client/rpc'
+import type { RpcClient, RpcService } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity, SessionKey } from '#contract/record/session'
 
 export const SESSION_SERVICE = 'Session'

@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { lowest } from '#base/lowest'
+import { lowest } from '#base/collection/lowest'
 import type { Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Random } from '#base/port/random'

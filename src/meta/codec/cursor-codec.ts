@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The stored forms of cursors, and of who may write them.
-import { readUint64 } from '#base/bytes'
+import { readUint64 } from '#base/binary/bytes'
 import type { Cursor, InFlight, ReplayPlace } from '#contract/record/session'
 import { FieldReader } from './field-reader.ts'
 import { FieldWriter } from './field-writer.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Takes apart what field-writer.ts built. Every length is checked before it is believed.
-import { readUint64 } from '#base/bytes'
+import { readUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the bytes of one value: fields one after the other, big-endian, without names. What is read back is in field-reader.ts.
 import { assert } from '#base/assert'
-import { writeUint64 } from '#base/bytes'
+import { writeUint64 } from '#base/binary/bytes'
 
 const CAPACITY_BYTES = 128
 

@@ -13,7 +13,7 @@
 //
 // NUL occurs in no tenant, client id, topic or filter [MQTT-1.5.4-2], so the components need no escape, keys sort by component, and a topic
 // is next to its children: the topics that a literal prefix covers are one range.
-import { prefixEnd, readUint64, writeUint64 } from '#base/bytes'
+import { prefixEnd, readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvRange } from '#base/port/kv'

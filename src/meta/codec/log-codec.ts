@@ -9,7 +9,7 @@ import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { StorageType } from '#contract/client/engine-client'
-import type { LogReplication } from '#contract/client/log-catalogue'
+import type { LogReplication } from '#contract/client/cluster/log-catalogue'
 import { FieldReader } from './field-reader.ts'
 import { FieldWriter } from './field-writer.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lives of brokers that are over, as a table of the cluster. Entries are only ever added, each under a name of its own: two nodes that write at the same time cannot undo each other's.
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { BrokerIdentity } from '#contract/record/session'
 
 export class FencedBoots {

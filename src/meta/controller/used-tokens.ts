@@ -4,8 +4,8 @@ import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
-import type { ClaimedToken, JoinClaims } from '#contract/client/join-claims'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { ClaimedToken, JoinClaims } from '#contract/client/cluster/join-claims'
 
 type Use = Omit<ClaimedToken, 'id'>
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A hash over all changes of a group's state, in their order: replicas that have applied the same entries have the same (R51). It knows entries
 // and changes, not batches, which differ among replicas.
-import { writeUint64 } from '#base/bytes'
-import { crc32c } from '#base/crc32c'
+import { writeUint64 } from '#base/binary/bytes'
+import { crc32c } from '#base/binary/crc32c'
 
 /** Hashes are remembered for multiples of this index, which is where replicas compare. */
 export const HASHED_EVERY = 64

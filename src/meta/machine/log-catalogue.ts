@@ -2,7 +2,7 @@
 // The catalogue of independent logs: at most one for each storage type and topic, and each id given once. The highest id ever given is kept, so that what
 // is below it and not in the catalogue is known to have been removed (R50).
 import { assertNever } from '#base/assert'
-import type { LogCreation } from '#contract/client/log-catalogue'
+import type { LogCreation } from '#contract/client/cluster/log-catalogue'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from '../codec/log-codec.ts'

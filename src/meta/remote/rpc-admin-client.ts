@@ -2,7 +2,7 @@
 // The administration of groups as one other node offers it.
 import type { NodeId } from '#base/port/peer-transport'
 import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
-import type { RpcClient } from '#contract/client/rpc'
+import type { RpcClient } from '#contract/client/cluster/rpc'
 import * as wire from '../wire/admin-wire.ts'
 
 /** A change waits for a majority, and a transfer for an election. */

@@ -17,7 +17,7 @@ import type {
   KvWatchRequest,
   KvWriteOptions,
 } from '#contract/client/kv-client'
-import type { RpcClient, RpcStream, RpcStreamHandler } from '#contract/client/rpc'
+import type { RpcClient, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 import { KvWrites } from '../kv/kv-writes.ts'
 import * as wire from '../wire/kv-wire.ts'
 

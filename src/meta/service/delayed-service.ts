@@ -11,7 +11,7 @@ import { forgetDelayed, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed 
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
 import type { WatchedTable } from './state-watch-service.ts'
-import type { VersionGate } from './version-gate.ts'
+import type { VersionGate } from './member/version-gate.ts'
 
 export class DelayedService implements DelayedClient {
   readonly #groups: readonly GroupClient[]

@@ -2,7 +2,7 @@
 // Exclusive filters over all data groups. A filter outlives the session that owns it, so an owner is looked for before another is refused, and
 // filters of sessions that have ended are collected now and then: nothing has to be released when a session ends.
 import { must } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import type { KvPair } from '#base/port/kv'
 import type { ExclusiveClaim, ExclusiveClient, ExclusiveOwner } from '#contract/client/exclusive-client'
 import type { SessionKey } from '#contract/record/session'

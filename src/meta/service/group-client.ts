@@ -4,7 +4,7 @@
 import { assert, must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/loop-share'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import type { Counter } from '#base/port/metrics'
@@ -13,7 +13,7 @@ import { GroupKeys } from '../codec/key.ts'
 import { type Command, encodeEntry, type RawCommand } from '../command/command.ts'
 import type { ProposalWaiter, Proposer } from './proposer.ts'
 import { ReplicaReads } from './replica-reads.ts'
-import type { VersionGate } from './version-gate.ts'
+import type { VersionGate } from './member/version-gate.ts'
 
 /** An entry is closed at this size: it is applied in one go, which must not hold the loop for long (D13). */
 const ENTRY_BYTES = 1 << 18

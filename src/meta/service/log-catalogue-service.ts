@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The catalogue of independent logs, in the metadata group.
 import type { Kv } from '#base/port/kv'
-import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/log-catalogue'
+import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import { decodeCount } from '../codec/count-codec.ts'
 import { catalogueLogOf, checkName } from '../codec/key.ts'
 import { decodeCatalogueLog } from '../codec/log-codec.ts'

@@ -3,7 +3,7 @@
 // A change costs what has changed, however many logs there are.
 import { assert } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
-import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower } from '#contract/client/log-catalogue'
+import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
 import { catalogueLogOf, checkName, type KeyRange } from '../codec/key.ts'
 import { decodeCatalogueLog } from '../codec/log-codec.ts'
 import { enterLog } from '../command/log-command.ts'

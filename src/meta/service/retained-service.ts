@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The retained view over all data groups. A topic lies in the group that it hashes to; a wildcard asks them all and merges by topic.
 import { assert, must } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedValue, RetainedWrite } from '#contract/client/meta-client'
 import { checkName, compareSuffix, dueOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../codec/key.ts'

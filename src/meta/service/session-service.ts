@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sessions and their cursors, which lie in different groups: sessions by client, cursors by the uid of the session.
 import { must } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
@@ -37,7 +37,7 @@ import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
 import type { WatchedTable } from './state-watch-service.ts'
 import { readSession, readSharedMembers } from './stored-sessions.ts'
-import type { VersionGate } from './version-gate.ts'
+import type { VersionGate } from './member/version-gate.ts'
 
 /** Sessions in one command that saves or forgets cursors: bounds the size of a command. */
 const COMMAND_SESSIONS_MAX = 256

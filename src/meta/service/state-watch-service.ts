@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import { errorOf } from '#base/error'
 import type { KvOperation } from '#base/port/kv'
-import type { StateFollower, StateWatch } from '#contract/client/state-watch'
+import type { StateFollower, StateWatch } from '#contract/client/cluster/state-watch'
 import type { GroupKeys, KeyRange } from '../codec/key.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'

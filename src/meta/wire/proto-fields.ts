@@ -4,7 +4,7 @@
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { writeVarint } from '#base/varint'
+import { writeVarint } from '#base/binary/varint'
 
 const WIRE_VARINT = 0
 const WIRE_FIXED64 = 1

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts together what serves producers and consumers. Names every part and decides nothing.
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Brokers } from './cluster/brokers.ts'
 import type { KafkaContext } from './context.ts'
 import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'

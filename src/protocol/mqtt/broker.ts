@@ -9,7 +9,7 @@ import { closedListeners, type ListenerSettings, listenersOf } from '#base/confi
 import type { Config } from '#base/config/schema'
 import type { Channel, ChannelHandler, Network } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
-import { inTurns, spread } from '#base/turns'
+import { inTurns, spread } from '#base/pace/turns'
 import {
   Acceptor,
   BanList,
@@ -24,13 +24,13 @@ import {
   securitySettings,
 } from '#broker'
 import type { ClaimSink } from '#contract/client/claims'
-import type { ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { LogId } from '#contract/client/engine-client'
-import type { EveryNode } from '#contract/client/every-node'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
-import type { TopicDirectory } from '#contract/client/topic-directory'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
 import { Delivery, type OutgoingMessage, type PublishOwner, type ShardStore, type TopicPolicy } from '#messaging'

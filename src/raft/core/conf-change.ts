@@ -2,7 +2,7 @@
 // What a change of the membership is, its bytes in the log, and what it makes of a configuration (R32).
 
 import { assert, must } from '#base/assert'
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { type ConfState, NODE_NONE, type NodeId } from './message.ts'
 
 /** 'addLearner' of a voter takes its vote away; 'remove' is of either. */

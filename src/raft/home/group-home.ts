@@ -3,7 +3,7 @@
 import type { Entry, GroupId, LogIndex, Term } from '../core/message.ts'
 import type { Lane } from '../lane.ts'
 import type { EntryPiece, ReadLog } from '../log-store.ts'
-import type { WritingGroup } from '../write-pipeline.ts'
+import type { WritingGroup } from '../writing/write-pipeline.ts'
 
 export class GroupHome implements ReadLog {
   lane: Lane

@@ -3,12 +3,12 @@
 //
 //   request := group u32 | index u64
 //   answer  := the data of the entry
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import type { RpcClient, RpcServer } from '#contract/client/rpc'
+import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { GroupId, LogIndex, NodeId } from '../core/message.ts'
 import type { EntryCopies } from '../log-store.ts'
 

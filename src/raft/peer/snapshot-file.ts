@@ -8,7 +8,7 @@
 // Integers are big-endian. A file is named for its group and for what is decided about it: `.part` is being received, `.install` replaces the
 // state of the group, if need be again after a crash (R41).
 import { assert } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk, DiskFile } from '#base/port/disk'

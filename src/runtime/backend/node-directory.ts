@@ -4,9 +4,9 @@ import { constants, promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import { isPlatformError } from '#base/error'
 import type { DirectoryEntry, FileFacts, OutsideDirectory } from '#base/port/backends'
-import type { Slots } from '#base/slots'
-import { fileError } from '../file-error.ts'
-import { NodeFile } from '../node-file.ts'
+import type { Slots } from '#base/pace/slots'
+import { fileError } from '../file/file-error.ts'
+import { NodeFile } from '../file/node-file.ts'
 
 /** The nodes of a cluster may run as different users of one group; the umask decides. */
 const FILE_MODE = 0o660

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { getRawAsset, isSea } from 'node:sea'
 import type { FileReader } from '#base/port/file-reader'
-import { fileError } from '../file-error.ts'
+import { fileError } from '../file/file-error.ts'
 
 /** Whether the program and Node.js are one executable file. */
 export const isOneFile = isSea

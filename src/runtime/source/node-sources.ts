@@ -13,7 +13,7 @@ import type {
   VerifyingKey,
 } from '#base/port/source-client'
 import { NodeHttp } from '../node-http.ts'
-import { openSocket } from '../outgoing-socket.ts'
+import { openSocket } from '../socket/outgoing-socket.ts'
 import { LdapSource } from './ldap-source.ts'
 import { openMysql } from './mysql-source.ts'
 import { openPostgresql } from './postgresql-source.ts'

@@ -4,9 +4,9 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { joinAddress } from '#base/address'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial, Transport } from '#base/port/network'
-import { AcceptFailures, bindServer } from '../bound-server.ts'
-import { remoteOf } from '../socket.ts'
-import { prepareIdentities } from '../tls-material.ts'
+import { AcceptFailures, bindServer } from '../socket/bound-server.ts'
+import { remoteOf } from '../socket/socket.ts'
+import { prepareIdentities } from '../socket/tls-material.ts'
 import { Dealer } from './dealer.ts'
 
 export class DealtNetwork implements Network {

@@ -3,8 +3,8 @@
 import type { Socket } from 'node:net'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial } from '#base/port/network'
-import { NodeListener } from '../node-listener.ts'
-import { SocketCount } from '../socket-count.ts'
+import { NodeListener } from '../socket/node-listener.ts'
+import { SocketCount } from '../socket/socket-count.ts'
 import type { FromWorker } from './messages.ts'
 
 const CLIENT = Symbol('client')

@@ -2,7 +2,7 @@
 // What a node and its workers say to each other, over the channel that Node.js opens between a process and its child.
 
 export type ToWorker =
-  /** A part of the configuration, as `roles/config-pieces` makes them. */
+  /** A part of the configuration, as `roles/configuration/config-pieces` makes them. */
   | { readonly kind: 'piece'; readonly piece: unknown }
   /** The configuration is complete: the worker begins with it, or takes it over. */
   | ({ readonly kind: 'configuration' } & WorkerOrder)

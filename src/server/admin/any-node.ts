@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode } from '#contract/client/every-node'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, COUNT_GIVEN, type RawRequest, RequestProblem } from '#contract/http/route'
 
 /** A change may wait for the disk of the other node. */

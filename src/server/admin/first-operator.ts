@@ -2,7 +2,7 @@
 // The operator `admin` of a new cluster: there is no default password, and none has to be given.
 import { parseStoredPassword, verifyPassword } from '#base/password'
 import type { Ports } from '#base/port/ports'
-import type { ClusterTable } from '#contract/client/cluster-table'
+import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import type { Operator } from './operator.ts'
 
 export const FIRST_OPERATOR = 'admin'

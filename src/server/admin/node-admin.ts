@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about nodes: what each is, how it is, and by which settings it runs.
 import { z } from 'zod'
-import type { EffectiveSetting } from '#base/config/render'
+import type { EffectiveSetting } from '#base/config/text/render'
 import type { LogLevel } from '#base/port/logger'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { VERSION } from '#base/version'
-import type { EveryNode } from '#contract/client/every-node'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { ConfigTarget } from '../config/runtime-config.ts'
 

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, type Caller, KEY_ROLES, ROLES, route, TIME, TIME_GIVEN } from '#contract/http/route'
 import type { Operator } from './operator.ts'
 import type { OperatorAccess } from './operator-access.ts'

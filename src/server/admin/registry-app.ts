@@ -2,7 +2,7 @@
 // The schema registry for Kafka clients, at /registry: tells who calls and whether they may, bounds the body, and answers in the forms of Confluent's API.
 import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
-import type { RegistryOpening } from '#base/config/admin-schema'
+import type { RegistryOpening } from '#base/config/section/admin-schema'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Logger } from '#base/port/logger'
 import { type RegistryAction, type RegistryAnswer, type RegistryRefusal, type RegistryRoute, refusal } from '#contract/http/registry-route'

@@ -6,7 +6,7 @@ import { NO_RUNTIME_VALUES, needsRestart, type RuntimeValues } from '#base/confi
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
 
 /** Null: what the files say. */

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Backoff } from './backoff.ts'
 import type { GrpcLink } from './grpc-link.ts'
-import { encodeFrames } from './peer-codec.ts'
+import { encodeFrames } from './wire/peer-codec.ts'
 import type { CallerWire } from './wire/wire.ts'
 
 export const FRAMES_CALL = 'Peer/Frames'

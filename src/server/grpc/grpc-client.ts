@@ -5,11 +5,11 @@ import { status as GRPC } from '@grpc/grpc-js'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import type { DuplexListener, RpcClient, RpcDuplex, RpcStream, RpcStreamHandler } from '#contract/client/rpc'
+import type { DuplexListener, RpcClient, RpcDuplex, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 import { DuplexStream } from './duplex/duplex-stream.ts'
 import { deadline, type GrpcLink } from './grpc-link.ts'
 import type { GrpcPool } from './grpc-pool.ts'
-import { brokenStream, failureOf, isUnauthenticated, refusalOf } from './status.ts'
+import { brokenStream, failureOf, isUnauthenticated, refusalOf } from './wire/status.ts'
 
 export class GrpcClient implements RpcClient {
   readonly #pool: GrpcPool

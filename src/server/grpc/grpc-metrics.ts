@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What dashboards show of the connections between nodes.
 import type { Counter, Metrics } from '#base/port/metrics'
-import { REFUSAL_REASONS, type RefusalReason } from './peer-registry.ts'
+import { REFUSAL_REASONS, type RefusalReason } from './trust/peer-registry.ts'
 
 export class GrpcMetrics {
   /** Connections to other nodes that were made, and attempts that failed. */

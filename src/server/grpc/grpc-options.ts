@@ -7,7 +7,7 @@ import { isBrokerNode } from '#base/broker-node'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import type { Certificates, ClusterTls } from './certificates.ts'
+import type { Certificates, ClusterTls } from './trust/certificates.ts'
 
 export interface ClusterProtection {
   /** Shared by all nodes; '' for none. */

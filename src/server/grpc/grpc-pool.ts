@@ -11,7 +11,7 @@ import { replacementOf } from '#base/replacement'
 import { Backoff } from './backoff.ts'
 import { GrpcLink, type LinkOptions } from './grpc-link.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
-import { isDiskLost, type PeerRegistry } from './peer-registry.ts'
+import { isDiskLost, type PeerRegistry } from './trust/peer-registry.ts'
 
 const COMPLAINT_INTERVAL_MS = 60_000
 

@@ -4,12 +4,12 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Random } from '#base/port/random'
-import type { RpcClient } from '#contract/client/rpc'
+import type { RpcClient } from '#contract/client/cluster/rpc'
 import { GrpcClient } from './grpc-client.ts'
 import type { LinkOptions } from './grpc-link.ts'
 import { GrpcPool } from './grpc-pool.ts'
-import type { KnownPeers } from './known-peers.ts'
-import { PeerRegistry } from './peer-registry.ts'
+import type { KnownPeers } from './trust/known-peers.ts'
+import { PeerRegistry } from './trust/peer-registry.ts'
 
 export interface OperatorClient {
   readonly client: RpcClient

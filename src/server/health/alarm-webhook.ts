@@ -7,7 +7,7 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'
 import type { Counter, Metrics } from '#base/port/metrics'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 
 const ANSWER_MS_MAX = 5_000
 const ATTEMPTS_MAX = 5

@@ -2,8 +2,8 @@
 // The route that lists the alarms of all nodes.
 import { z } from 'zod'
 import { ALARM_NAMES, type Alarm, type Alarms } from '#base/alarms'
-import { formatRfc3339 } from '#base/rfc3339'
-import type { EveryNode } from '#contract/client/every-node'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route, TIME } from '#contract/http/route'
 
 const ALARM = z

@@ -3,7 +3,7 @@
 import type { Alarms } from '#base/alarms'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
-import type { EveryNode } from '#contract/client/every-node'
+import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { Look } from './health-watch.ts'
 
 export interface ReplicatedGroup {

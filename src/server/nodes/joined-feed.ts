@@ -2,10 +2,10 @@
 // What happens at several nodes, in one feed: that of this node, and a stream from each of the others.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LiveFeed } from '#base/live-feed'
+import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock, Timer } from '#base/port/clock'
-import type { Feed } from '#contract/client/every-node'
-import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/rpc'
+import type { Feed } from '#contract/client/cluster/every-node'
+import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 
 /** Values that wait for a slow reader. */
 const WAITING_MAX = 1_000

@@ -5,7 +5,7 @@
 //   answer   := JSON {"value"?}, or JSON {"isAbsent": true} of a node that does not have the part
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { NODE_PARTS, type NodePart } from '#contract/client/every-node'
+import { NODE_PARTS, type NodePart } from '#contract/client/cluster/every-node'
 
 export const NODES_SERVICE = 'Nodes'
 export const ASK = 'ask'

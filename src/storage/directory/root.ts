@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether the directory of an archive is really there. A share that is not mounted leaves an empty directory on the local disk: packs must not go there, and
 // none may count as missing. So the first write leaves a mark in the archive, and each node notes in its own data that it has seen the mark.
-import { isInside, OUTSIDE_OF_DATA } from '#base/config/archive-check'
+import { isInside, OUTSIDE_OF_DATA } from '#base/config/check/archive-check'
 import { ignoreFailure, isPlatformError } from '#base/error'
 import type { OutsideDirectory } from '#base/port/backends'
 import { type BackendGround, misconfigured, unreachable } from '../backend.ts'

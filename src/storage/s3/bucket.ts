@@ -3,7 +3,7 @@
 import type { PlatformError } from '#base/error'
 import type { WebAnswer, WebClient } from '#base/port/backends'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
-import { Slots } from '#base/slots'
+import { Slots } from '#base/pace/slots'
 import type { BackendGround, Place } from '../backend.ts'
 import { refusalOf } from './refusal.ts'
 

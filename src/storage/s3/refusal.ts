@@ -2,7 +2,7 @@
 // What an answer of S3 means when it is no success: whether time or an operator mends it, and how.
 import type { PlatformError } from '#base/error'
 import type { WebAnswer } from '#base/port/backends'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { misconfigured, unreachable } from '../backend.ts'
 
 /** What was asked, as far as advice needs it. */

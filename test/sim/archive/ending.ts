@@ -3,7 +3,7 @@
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { EngineService } from '#engine'
-import { decodeChunk } from '../../../src/engine/log/key-layout.ts'
+import { decodeChunk } from '../../../src/engine/log/store/key-layout.ts'
 import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { SimFailure } from '../world.ts'

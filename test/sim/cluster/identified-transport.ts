@@ -9,9 +9,9 @@ import { ERROR_CODES } from '#base/error-code'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { PeerFile } from '#server'
-import { openIdentity } from '../../../roles/identity.ts'
-import { decodeHello, encodeHello } from '../../../src/server/grpc/peer-codec.ts'
-import { isDiskLost, PeerRegistry, type RefusalReason, refusal } from '../../../src/server/grpc/peer-registry.ts'
+import { openIdentity } from '../../../roles/cluster/identity.ts'
+import { decodeHello, encodeHello } from '../../../src/server/grpc/wire/peer-codec.ts'
+import { isDiskLost, PeerRegistry, type RefusalReason, refusal } from '../../../src/server/grpc/trust/peer-registry.ts'
 import { SimFailure } from '../world.ts'
 
 /** What follows is a hello and a frame; or, as JSON, why the receiver is not talked to. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The plainest state machine that a group can replicate: named registers, kept in the key-value store with the applied index in the same write (R8).
 // With it the consensus layer is judged by itself.
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Entry, InstalledSnapshot, LogIndex, StateMachine, StateSnapshot } from '#raft'
 import { decodeCall, type RegisterCall, type RegisterReply, type RegisterValue } from './register-call.ts'

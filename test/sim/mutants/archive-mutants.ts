@@ -21,7 +21,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-not-awaited-by-retention',
-    file: 'src/engine/log/retention.js',
+    file: 'src/engine/log/care/retention.js',
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
@@ -29,7 +29,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
-    file: 'src/engine/log/clearing.js',
+    file: 'src/engine/log/care/clearing.js',
     from: ', this.#machine.archive.awaitedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
@@ -37,7 +37,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-copies-go-without-a-mark',
-    file: 'src/engine/log/run-removal.js',
+    file: 'src/engine/log/care/run-removal.js',
     from: 'operations.unshift(this.#machine.archive.thin(end))',
     to: 'void 0',
     expected: ['lost'],
@@ -53,7 +53,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
-    file: 'src/engine/log/filling.js',
+    file: 'src/engine/log/replica/filling.js',
     from: 'this.#store.writer.add([this.#machine.archive.thin(own.from)], 0);',
     to: '',
     expected: ['lost'],
@@ -61,7 +61,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
-    file: 'src/engine/log/log-snapshot.js',
+    file: 'src/engine/log/replica/log-snapshot.js',
     from: 'new ArchiveKeys(log.log)[',
     to: '{ table: keys.writers, all: keys.writers }[',
     expected: ['lost', 'liveness', 'objects', 'time'],

@@ -298,7 +298,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'another-disk-under-a-known-id',
     rule: 'R35',
-    file: 'src/server/grpc/peer-registry.js',
+    file: 'src/server/grpc/trust/peer-registry.js',
     from: 'if (known !== undefined && known !== disk)',
     to: 'if (false)',
     hunt: 'topology',
@@ -397,7 +397,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-sync-is-forgiven',
     rule: 'R48',
-    file: 'src/raft/write-pipeline.js',
+    file: 'src/raft/writing/write-pipeline.js',
     from: '(error) => this.#options.crash(this.#writeError(error))',
     to: '() => this.#completed(groups)',
     hunt: 'cluster',
@@ -408,7 +408,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'write-without-sync',
     rule: 'D3 Q1 L14',
-    file: 'src/raft/write-pipeline.js',
+    file: 'src/raft/writing/write-pipeline.js',
     from: '.write(batch, { sync: mustSync })',
     to: '.write(batch, { sync: false })',
     hunt: 'cluster',

@@ -10,7 +10,7 @@ import {
   type StoredPassword,
   verifyPassword,
 } from '#base/password'
-import { saslprep } from '#base/saslprep'
+import { saslprep } from '#base/text/saslprep'
 import { NodeHashing } from '#runtime'
 
 const hashing = new NodeHashing(16)

@@ -10,7 +10,7 @@ import type { Container, Service } from 'kubernetes-types/core/v1.js'
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js'
 import ts from 'typescript'
 import { parseAllDocuments } from 'yaml'
-import { readConfig } from '../../../roles/configuration.ts'
+import { readConfig } from '../../../roles/configuration/configuration.ts'
 import { environmentOf, serviceLinks } from './pod-environment.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Damages what a log has stored, where its storage type has it.
 import assert from 'node:assert/strict'
-import { decodeReference } from '../../../src/engine/log/reference.ts'
+import { decodeReference } from '../../../src/engine/log/store/reference.ts'
 import type { EngineNode } from './engine-node.ts'
 
 /** Flips a bit in the records of the first run, or entry, of the chunk that begins at `position`. */

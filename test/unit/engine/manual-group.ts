@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A Raft group as the engine sees it, without a disk.
 import assert from 'node:assert/strict'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ProposalWaiter, Proposer } from '#engine'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readUint64, uint64Bytes } from '#base/bytes'
+import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
 import { RestoredMeta } from '#meta'
 import { encodeApplied } from '../../../src/meta/codec/applied-codec.ts'

@@ -2,7 +2,7 @@
 // Calls between the nodes of a test, in one process. A node can be cut off: nothing reaches it or comes from it.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { RpcClient, RpcServer, RpcService } from '#contract/client/rpc'
+import type { RpcClient, RpcServer, RpcService } from '#contract/client/cluster/rpc'
 
 export class RpcMesh {
   /** Nodes that nobody reaches, and that reach nobody. */

@@ -11,9 +11,9 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import { RocksdbKv } from '#runtime'
-import { StoreGuard } from '../../../src/runtime/rocksdb-guard.ts'
-import { sealValue, unsealValue } from '../../../src/runtime/rocksdb-value.ts'
-import { CHAIN_RANGE, RocksdbWriter } from '../../../src/runtime/rocksdb-writer.ts'
+import { StoreGuard } from '../../../src/runtime/rocksdb/rocksdb-guard.ts'
+import { sealValue, unsealValue } from '../../../src/runtime/rocksdb/rocksdb-value.ts'
+import { CHAIN_RANGE, RocksdbWriter } from '../../../src/runtime/rocksdb/rocksdb-writer.ts'
 
 const LAZY = { sync: false }
 const key = (text: string): Buffer => Buffer.from(text, 'latin1')

@@ -116,7 +116,7 @@ test('B5: alternatives share what stands above them, and do not know each other'
 })
 
 test('B6: a package is imported where the table says, and nowhere else', () => {
-  assert.equal(importing('src/runtime/rocksdb-kv.ts', 'level-rocksdb'), false)
+  assert.equal(importing('src/runtime/rocksdb/rocksdb-kv.ts', 'level-rocksdb'), false)
   assert.ok(importing('src/engine/a.ts', 'level-rocksdb'))
   assert.equal(importing('src/meta/service/meta-admin.ts', 'zod'), false)
   assert.ok(importing('src/meta/service/meta-service.ts', 'zod'))

@@ -2,8 +2,8 @@
 // Compiles a JSON Schema with ajv, so that no payload can keep the check busy: expressions are linear, and whatever else may take more than linear time is counted.
 import type { Ajv, Options, ValidateFunction } from 'ajv'
 import { parseIpAddress } from '#base/ip-network'
-import { LinearRegex } from '#base/linear-regex'
-import { parseRfc3339 } from '#base/rfc3339'
+import { LinearRegex } from '#base/text/linear-regex'
+import { parseRfc3339 } from '#base/text/rfc3339'
 import { inNameOrder } from '../member-order.ts'
 import type { Effort } from './effort.ts'
 

@@ -3,7 +3,7 @@
 import { hashForScram, SALT_BYTES, type ScramPassword } from '#base/password'
 import type { HashDigest, Hashing } from '#base/port/hashing'
 import type { Random } from '#base/port/random'
-import { saslprep } from '#base/saslprep'
+import { saslprep } from '#base/text/saslprep'
 import type { Exchange, ExchangeStep } from '../authenticator.ts'
 import type { Account, UserTable } from '../user-table.ts'
 import { type ClientFirst, parseClientFinal, parseClientFirst, serverFinal, serverFirst } from './scram-message.ts'

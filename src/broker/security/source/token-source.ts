@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Knows users by tokens that an issuer has signed.
-import { userNameOf } from '#base/saslprep'
+import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
 import { expiryOf, objectionTo, readToken, type Token, type TokenTerms } from './token.ts'
 import type { TokenKeys } from './token-keys.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as rows into a table of ClickHouse, by its HTTP interface.
 import { z } from 'zod'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import { serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'

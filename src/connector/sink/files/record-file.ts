@@ -3,8 +3,8 @@
 //
 //   name := day '/' id of the first record '_' position of the last one '_' checksum of all ids '.' ending
 import { z } from 'zod'
-import { crc32c } from '#base/crc32c'
-import { formatRfc3339 } from '#base/rfc3339'
+import { crc32c } from '#base/binary/crc32c'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { recordJson } from '../record-json.ts'
 import type { SinkRecord } from '../sink.ts'
 import { parquetOf } from './parquet.ts'

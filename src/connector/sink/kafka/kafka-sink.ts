@@ -2,7 +2,7 @@
 // Produces messages to a Kafka cluster, whose replicas in sync confirm each. The id of a record is a header.
 import type { Message, Producer } from 'kafkajs'
 import { z } from 'zod'
-import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { markLeaving, mayLeave, type Passage } from '../passage.ts'

@@ -2,7 +2,7 @@
 // Writes messages as documents into a collection of MongoDB. The id of a record is the id of its document, so that none is there twice.
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import { recordJson } from '../record-json.ts'
 import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The statement that writes a record, and the values for it.
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
 import { type BoundValue, boundValue, rowInsert, statementText } from '../statement.ts'

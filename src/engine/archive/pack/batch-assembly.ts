@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts a batch together from records of cells. Unlike `RecordBatchBuilder` it knows all records beforehand: each is copied once, names are copied as bytes, and a huge record takes many steps.
-import { BY_VIEW_MAX, copyByViews, viewOf } from '#base/byte-copier'
+import { BY_VIEW_MAX, copyByViews, viewOf } from '#base/binary/byte-copier'
 import type { Position } from '#contract/client/engine-client'
 import { AT, BATCH_HEADER_BYTES, writeBatchHeader } from '#contract/record/batch-header'
 import { ATTRIBUTE, positionsAt, RecordBatch } from '#contract/record/record-batch'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which columns of a pack may have a topic that matches, by its directory alone.
 import { literalPrefix, matches } from '#base/topic-filter'
-import type { FilterSet } from '../../log/filter-set.ts'
+import type { FilterSet } from '../../log/read/filter-set.ts'
 import { BOUND_LENGTH_MAX, boundOf, type ColumnBounds, type PackDirectory } from './format/pack-directory.ts'
 import { STEP_ITEMS, type Steps } from './steps.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a pack says of itself, for a restore that has nothing but a listing of the archive.
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
 import type { PackFacts } from '../../log/archived/pack.ts'

@@ -4,7 +4,7 @@ import type { Position } from '#contract/client/engine-client'
 import type { PackStore } from '#contract/client/pack-store'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
-import type { FilterSet } from '../../log/filter-set.ts'
+import type { FilterSet } from '../../log/read/filter-set.ts'
 
 export interface PlacedPack {
   readonly store: PackStore

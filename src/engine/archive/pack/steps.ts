@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Long work as a generator that yields between short steps, so that it takes only its share of each turn of the loop.
 
-import { crc32c } from '#base/crc32c'
-import type { LoopShare } from '#base/loop-share'
+import { crc32c } from '#base/binary/crc32c'
+import type { LoopShare } from '#base/pace/loop-share'
 
 /** Work that yields after each step of well under a millisecond. */
 export type Steps<T> = Generator<void, T, void>

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a snapshot in an archive has of each log: its series and packs, its trim, its topics and its state, as pairs of the store. No records, and nothing about their writers:
 // sequences and producers of an hour ago would make a new cluster refuse what is new (D-952).
-import { readUint64 } from '#base/bytes'
+import { readUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { pagesOf } from '#base/kv-pages'
+import { pagesOf } from '#base/collection/kv-pages'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archived/archive-keys.ts'
 import type { Pack } from '../../log/archived/pack.ts'
 import { Series, type SeriesDefinition, type SeriesProgress } from '../../log/archived/series.ts'
-import { decodeState, keysFromLog, LogKeys, logOfKey, topicNameOf } from '../../log/key-layout.ts'
+import { decodeState, keysFromLog, LogKeys, logOfKey, topicNameOf } from '../../log/store/key-layout.ts'
 import { parsePackName } from '../pack-name.ts'
 
 /** To catch up costs a round of heartbeats and a synced write for each log, and there may be thousands. */

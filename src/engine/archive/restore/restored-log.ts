@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A log of a new cluster: it has no local records, begins behind every position that is known to have been used, and lists the packs of the old one.
 
-import { uint64Bytes } from '#base/bytes'
+import { uint64Bytes } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { putJson } from '../../log/archived/archive-keys.ts'
 import { Selection } from '../../log/archived/selection.ts'
 import type { SeriesProgress } from '../../log/archived/series.ts'
-import { encodeState } from '../../log/key-layout.ts'
+import { encodeState } from '../../log/store/key-layout.ts'
 import type { KnownLog, KnownSeries } from './log-tables.ts'
 import type { Stretch } from './pack-chain.ts'
 

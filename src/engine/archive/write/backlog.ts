@@ -3,9 +3,9 @@
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import type { Series } from '../../log/archived/series.ts'
-import type { Chunk } from '../../log/key-layout.ts'
+import type { Chunk } from '../../log/store/key-layout.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
-import { sharesOf } from '../../log/topic-share.ts'
+import { sharesOf } from '../../log/topic/topic-share.ts'
 
 const CHUNKS_STEP = 64
 /** Records that wait keep all later ones on the disk, whatever their topics: no more than so many times the bytes of a pack. */

@@ -8,10 +8,10 @@
 //         | 3 topic                 a position: the records of a removed topic before it are not read any more
 //         | 4                       {thinnedTo, confirmed}: what this replica alone knows
 //         | 5 series u32 to u64     a pack
-import { prefixEnd, uint64Bytes } from '#base/bytes'
+import { prefixEnd, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { damaged, keysOfLog, LOG_PREFIX_BYTES } from '../key-layout.ts'
+import { damaged, keysOfLog, LOG_PREFIX_BYTES } from '../store/key-layout.ts'
 
 const KIND = 0x61
 export const PART = { head: 0, definition: 1, progress: 2, hidden: 3, own: 4, pack: 5 } as const

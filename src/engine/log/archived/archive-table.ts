@@ -2,8 +2,8 @@
 // What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted`, `holdsAppends` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
 import type { KvOperation, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { FilterSet } from '../filter-set.ts'
-import { damaged } from '../key-layout.ts'
+import type { FilterSet } from '../read/filter-set.ts'
+import { damaged } from '../store/key-layout.ts'
 import { ArchiveKeys, hiddenTopicOf, PART, parseJson, partOf, putJson, seriesOf } from './archive-keys.ts'
 import type { Selection } from './selection.ts'
 import { type ArchiveChange, Series, type SeriesDefinition, type SeriesProgress } from './series.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which topics of a log go into one archive.
-import { FilterList } from '#base/filter-list'
+import { FilterList } from '#base/collection/filter-list'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
-import type { FilterSet } from '../filter-set.ts'
+import type { FilterSet } from '../read/filter-set.ts'
 
 /** Up to so many rules are tried one after the other, which is quicker than an index. */
 const FEW_RULES = 8

@@ -7,8 +7,8 @@ import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import type { MessageKey, PackedFormat } from '#contract/client/partition-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { type Chunk, encodeChunk } from '../key-layout.ts'
-import { encodeHeld } from '../reference.ts'
+import { type Chunk, encodeChunk } from '../store/key-layout.ts'
+import { encodeHeld } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
 /** One step takes so many chunks, and no further one when it has so many bytes. */

@@ -2,9 +2,9 @@
 // How far one replica has compacted its log. It belongs to the records that this replica has, so it is in no snapshot, and goes when they are fetched anew.
 //
 //   value := clean to u64 | clean bytes u64 | (first position u64 | end position u64 | time u64)*
-import { readUint64, uint64Bytes } from '#base/bytes'
+import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { Position } from '#contract/client/engine-client'
-import { damaged } from '../key-layout.ts'
+import { damaged } from '../store/key-layout.ts'
 
 /** Tombstones at positions from `first` to before `end`. The messages that they replace went at `sinceMs`, or earlier. */
 export interface Tombstones {

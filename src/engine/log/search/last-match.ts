@@ -3,13 +3,13 @@
 // records themselves tell exactly.
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
-import { inTurns } from '#base/turns'
+import { inTurns } from '#base/pace/turns'
 import type { Position, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { FilterSet } from '../filter-set.ts'
+import { FilterSet } from '../read/filter-set.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import type { Tail } from '../tail.ts'
-import type { TopicDictionary } from '../topic-dictionary.ts'
+import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 
 /** Topics that are compared with the filter in one go. */
 const TOPICS_STEP = 4096

@@ -4,13 +4,13 @@
 //
 //   span := end u64 | newest time + 1 u64          0 for a span without a packed record
 import { must } from '#base/assert'
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { Exclusive } from '../exclusive.ts'
-import { FilterSet } from '../filter-set.ts'
-import { chunkBaseOf, damaged } from '../key-layout.ts'
+import { Exclusive } from '../care/exclusive.ts'
+import { FilterSet } from '../read/filter-set.ts'
+import { chunkBaseOf, damaged } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
 /** A span ends at one of these. */

@@ -5,9 +5,9 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import { LogCompaction } from '../../log/compaction/log-compaction.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
-import type { Unpacker } from '../../log/unpacker.ts'
+import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { EnginePorts } from '../engine-options.ts'
-import type { Upkeep } from '../upkeep.ts'
+import type { Upkeep } from '../care/upkeep.ts'
 import type { PartitionCare } from './partition-care.ts'
 
 export class Compactor {

@@ -2,7 +2,7 @@
 // Where the records of a log end that match one filter. The answer is remembered, so that the next question looks only at the batches that have come since (D-815).
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
-import { Exclusive } from '../../log/exclusive.ts'
+import { Exclusive } from '../../log/care/exclusive.ts'
 import { lastMatchInTail, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 

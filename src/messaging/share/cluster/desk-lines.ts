@@ -2,7 +2,7 @@
 // The streams to the brokers that hand out groups with members here, and whether a broker that does not answer is gone.
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
-import type { RpcClient, UnaryHandler } from '#contract/client/rpc'
+import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { Desk } from './desk.ts'
 import { DeskLine, type LineGroup } from './desk-line.ts'

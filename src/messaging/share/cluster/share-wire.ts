@@ -7,7 +7,7 @@
 //         | kind u8 (3 given) | log u32 | count u32 | (seat u32) * | record batch     a seat for each record
 //
 // Groups and seats have numbers that the one who opened the stream has given them. All integers are big-endian.
-import { readUint64, writeUint64 } from '#base/bytes'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'

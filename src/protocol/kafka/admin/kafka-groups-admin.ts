@@ -2,7 +2,7 @@
 // The routes about Kafka's consumer groups.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
-import { formatRfc3339 } from '#base/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, COUNT_GIVEN, missingIn, PAGE_QUERY, pageOf, route, TIME, TIME_GIVEN } from '#contract/http/route'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, ResetTarget } from '../group/group-directory.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'

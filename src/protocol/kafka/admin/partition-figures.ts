@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Offsets and sizes of partitions for the whole cluster. All nodes are asked, and the highest figure counts: a replica may be behind, or keep only the newest records.
-import type { PartOfNodes } from '#contract/client/every-node'
+import type { PartOfNodes } from '#contract/client/cluster/every-node'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopic } from '../topic/topic.ts'
 import type { Topics } from '../topic/topics.ts'

@@ -2,7 +2,7 @@
 // The id by which Kafka's tools tell clusters apart: 16 random bytes in base64url. The first node that serves Kafka clients draws it, and the metadata keeps it.
 import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
-import type { ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 
 const ENTRY = 'id'
 const RETRY_MS = 100

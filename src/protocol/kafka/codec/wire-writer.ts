@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes the values of one Kafka response. Large pieces of records are not copied: they leave as they are, between the bytes that are written here.
-import { writeVarint } from '#base/varint'
+import { writeVarint } from '#base/binary/varint'
 
 /** Smaller pieces cost less to copy than to hand to the socket each by itself. */
 const COPIED_BYTES_MAX = 8 * 1024

@@ -2,7 +2,7 @@
 // One connection of a Kafka client: begins its requests in their order, and sends the responses in the same order.
 import { hostOf, unmapped } from '#base/address'
 import { errorOf, isPlatformError } from '#base/error'
-import type { LoopShare } from '#base/loop-share'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
 import type { DeadlineWheel, Expiring, RefusalLog } from '#broker'
 import { readHeader } from '../codec/api.ts'

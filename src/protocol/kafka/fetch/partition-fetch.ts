@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one fetch has gathered of one partition so far.
-import type { LoopShare } from '#base/loop-share'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'

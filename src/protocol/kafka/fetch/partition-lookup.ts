@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the partitions that a consumer names, or the code with which each is refused.
-import type { ClusterStanding } from '#contract/client/cluster-standing'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import { NO_UUID } from '../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the first message of a partition that is not older than a time, exact to the message.
 import { isPlatformError } from '#base/error'
-import type { LoopShare } from '#base/loop-share'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { Compression } from '#base/port/compression'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'

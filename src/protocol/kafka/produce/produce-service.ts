@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Produce: checks each batch and appends it, as it is, to the log of its partition. Whatever `acks` says, a batch is answered when it is committed.
 // The requests of a connection are appended in their order, also when an earlier one has to wait for its topic, its log or the end of an alarm.
-import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import type { ClusterStanding } from '#contract/client/cluster-standing'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'

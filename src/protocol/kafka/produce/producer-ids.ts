@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // InitProducerId: numbers for idempotent producers, none of them given twice in the life of the cluster. A node takes them from the metadata in blocks.
-import { readUint64, uint64Bytes } from '#base/bytes'
+import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { isPlatformError } from '#base/error'
 import type { KvClient } from '#contract/client/kv-client'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'

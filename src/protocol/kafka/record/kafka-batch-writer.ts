@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes Kafka batches, uncompressed, one after the other. `kafka-batch` has the grammar.
 import { assert } from '#base/assert'
-import { varintBytes, writeVarint } from '#base/varint'
+import { varintBytes, writeVarint } from '#base/binary/varint'
 import { BATCH_AT, BATCH_ATTRIBUTE, KAFKA_HEADER_BYTES, KAFKA_MAGIC, NONE, seal, writeInt64 } from './kafka-batch.ts'
 
 export type Header = readonly [name: string, value: Buffer | string | null]

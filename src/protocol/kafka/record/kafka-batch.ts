@@ -8,7 +8,7 @@
 //   key, value, name := length varint, -1 for null | bytes
 //
 // `length` counts what follows it. The CRC covers everything from the attributes on, so base offset and leader epoch can be set without it.
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 
 export const KAFKA_MAGIC = 2
 export const KAFKA_HEADER_BYTES = 61

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeAcls: shows superusers the access rules that can be said in Kafka's terms. Their order, and rules with other conditions, are lost in it (D-855).
-import { KAFKA_TOPIC_NAME } from '#base/config/kafka-schema'
+import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { RuleRow } from '#base/config/security-table'
 import type { Clock } from '#base/port/clock'
-import { inTurns } from '#base/turns'
+import { inTurns } from '#base/pace/turns'
 import { api, type RequestOf } from '../codec/api.ts'
 import { int8, int16, int32, list, nullableString, string } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'

@@ -3,7 +3,7 @@
 import { isLoopback } from '#base/address'
 import { ADMISSION_OF_NODE } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
-import { userNameOf } from '#base/saslprep'
+import { userNameOf } from '#base/text/saslprep'
 import type { Access, Account, Exchange, LoginStep, LoginVerdict, Security, Standing } from '#broker'
 import type { Caller, Rights } from '../service.ts'
 import { NO_RIGHTS, RuleRights } from './rule-rights.ts'

@@ -3,7 +3,7 @@
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { ClusterTables, SerialTable } from '#contract/client/cluster-table'
+import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import { KV_LIMITS } from '#contract/client/kv-client'
 import { Refusal } from './refusal.ts'
 import { type OwnSettings, SETTINGS_LENGTH_MAX } from './setting/topic-settings.ts'

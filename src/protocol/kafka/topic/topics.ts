@@ -2,7 +2,7 @@
 // The topics that this node knows: those of the metadata, and the views of its configuration. Runs with Kafka off too, since every replica of a partition follows the retention of its topic.
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
-import { Rounds } from '#base/rounds'
+import { Rounds } from '#base/pace/rounds'
 import type { LogDescription, LogId, PartitionName } from '#contract/client/engine-client'
 import type { KafkaContext } from '../context.ts'
 import { OrphanLogs } from './orphan-logs.ts'

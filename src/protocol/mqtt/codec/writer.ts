@@ -2,7 +2,7 @@
 // The packets that are sent often: PUBLISH and its acknowledgements. All packets of a connection's loop turn become one buffer.
 //
 // Properties of a PUBLISH, MQTT 5:  subscription identifier* | [message expiry interval] | [topic alias] | [user property 'offset'] | headers as they were received
-import { ByteCopier, copyBytes } from '#base/byte-copier'
+import { ByteCopier, copyBytes } from '#base/binary/byte-copier'
 import { type AckType, PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
 import type { SpareBuffers } from './spare-buffers.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A connected client as operators see it, and what they do to it.
 import { type ClientConnection, type ClientWindow, TrafficRate } from '#broker'
-import type { ClientTraffic, ConnectedClient } from '#contract/client/client-directory'
+import type { ClientTraffic, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'

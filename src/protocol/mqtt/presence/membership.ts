@@ -2,10 +2,10 @@
 // The broker as one of several: whether it may take clients, and what it does when the others take it for dead or it has lost the metadata.
 import { errorOf, isPlatformError } from '#base/error'
 import type { Logger } from '#base/port/logger'
-import type { ClusterStanding } from '#contract/client/cluster-standing'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { Displace } from '#contract/client/meta-client'
-import type { RpcClient, RpcServer } from '#contract/client/rpc'
-import type { DelayedWatch, SessionWatch } from '#contract/client/state-watch'
+import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
+import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
 import type { BrokerIdentity } from '#contract/record/session'
 
 /** What the broker of a cluster is given, and a single node is not. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where the messages of a topic go, by the name under which a client publishes: a topic, or '$delayed/' with seconds and a topic. Found once for each
 // change of the name; clients repeat themselves.
-import type { LazyMap } from '#base/lazy-map'
+import type { LazyMap } from '#base/collection/lazy-map'
 import type { PayloadGuard, Shard } from '#messaging'
 import { type PublishView, REASON } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'

@@ -2,7 +2,7 @@
 // The state of one session while its client is connected, and the rules by which messages reach the client. What each packet of the
 // client does to it is in the file named after the packet.
 
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import { type Access, DeliverySample } from '#broker'
 import type { ClaimSink } from '#contract/client/claims'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The retained messages that a session's new subscriptions are still owed. What does not fit into the connection that subscribed goes on in
 // the next one: they are QoS 1 and 2 messages like others.
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import type { Subscription } from '#contract/record/session'
 import type { BrokerContext } from '../context.ts'
 import type { RetainedFeed } from '../retained/retained-feed.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The subscriptions of a session that replay history (D8). They are kept apart from the others: each has its own place in the logs, which is saved with the
 // session's cursors.
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, LogPosition, Position } from '#contract/client/engine-client'
 import type { Cursor, ReplayPlace, Subscription } from '#contract/record/session'
 import { beginIn, type Claim, Replay, type ReplaySession } from '#messaging'

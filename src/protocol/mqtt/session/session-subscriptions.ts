@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The subscriptions of one session by filter, without shared ones and replays, and its claim on each record by them. A session that catches up asks for
 // the claim of every record, so what follows from the topic alone is remembered.
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Subscription } from '#contract/record/session'

@@ -6,7 +6,7 @@
 // the client of a lasting session is away                    waits mqtt.shared_redelivery_after, then to another  stays with the session [MQTT-4.8.2-4]
 // UNSUBSCRIBE                                                completed with this client [MQTT-3.10.4-3]           the same, or dropped with its session
 // the client answers with an error                           discarded [MQTT-4.8.2-6]                             discarded
-import { LazySet } from '#base/lazy-map'
+import { LazySet } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight, Subscription } from '#contract/record/session'

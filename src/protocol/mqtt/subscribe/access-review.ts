@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a change of users or rules means for those who are connected (Q22). Whoever loses something is disconnected: that stops delivery at once, and
 // tells the client. When it connects again, it takes up its session without what it may no longer have.
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'

@@ -2,7 +2,7 @@
 // What a SUBSCRIBE says about history: the user property 'replay-from' (D8).
 //
 //   replay-from := 'earliest' | 'latest' | offset | RFC 3339 time        offset := digit+
-import { parseRfc3339 } from '#base/rfc3339'
+import { parseRfc3339 } from '#base/text/rfc3339'
 import type { ReplayStart } from '#messaging'
 import type { SubscribePacket } from '../codec/index.ts'
 

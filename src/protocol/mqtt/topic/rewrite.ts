@@ -2,8 +2,8 @@
 // Topic rewrite: other topics and filters in place of those that clients name, by rules. Done before a topic is looked at for anything else, so that
 // access rules, storage and subscribers know the new one only. Of a name with a prefix ('$delayed/5/', '$share/group/') the rest is rewritten.
 import { must } from '#base/assert'
-import { FilterList } from '#base/filter-list'
-import { LinearRegex } from '#base/linear-regex'
+import { FilterList } from '#base/collection/filter-list'
+import { LinearRegex } from '#base/text/linear-regex'
 import { isValidFilter } from '#base/topic-filter'
 import { isDelayedName } from './delayed-name.ts'
 import { hasPrefix } from './filter-name.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Topics and filters with places for what is known of a client: %c for its id, %u for its user name, $1 to $9 for groups of a regular expression.
-import type { RegexMatch } from '#base/linear-regex'
+import type { RegexMatch } from '#base/text/linear-regex'
 import { hasWildcard } from '#base/topic-filter'
 
 /** What rules may know of a client. */

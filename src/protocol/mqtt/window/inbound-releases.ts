@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // QoS 2 messages of the client between PUBLISH and PUBREL, by packet id (MQTT 5 section 4.3.3).
-import { LazyMap } from '#base/lazy-map'
+import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
 export interface InboundRelease {

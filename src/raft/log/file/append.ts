@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // From a batch to the bytes of one frame. Entry data is summed once and never copied.
 import { assert } from '#base/assert'
-import { writeUint64 } from '#base/bytes'
-import { crc32c } from '#base/crc32c'
+import { writeUint64 } from '#base/binary/bytes'
+import { crc32c } from '#base/binary/crc32c'
 import type { ConfState, Entry, HardState, LogStart, NodeId } from '../../core/message.ts'
 import type { GroupWrite } from '../../log-store.ts'
 import {

@@ -3,8 +3,8 @@
 // whatever its tail looks like. It is removed, durably, before the first write.
 //
 //   clean := magic u32 | version u32 | position u64 | chain u32 | crc u32
-import { readUint64, writeUint64 } from '#base/bytes'
-import { crc32c } from '#base/crc32c'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
+import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'

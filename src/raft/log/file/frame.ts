@@ -16,8 +16,8 @@
 // alone. `previous` is the crc of the header before (R44), so no frame can be missing, repeated or from elsewhere. `durable` is the position up to which the log
 // was known to be synced when the frame was written: what tells a torn write, which lies above it, from damage, which lies below (R45).
 // Integers are big-endian. Zeros parse as nothing: a magic is not zero, and neither is the checksum of zeros.
-import { readUint64, writeUint64 } from '#base/bytes'
-import { crc32c } from '#base/crc32c'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
+import { crc32c } from '#base/binary/crc32c'
 import type { EntryKind } from '../../core/message.ts'
 
 export const SEGMENT_MAGIC = 0x524d514c // 'RMQL'

@@ -2,7 +2,7 @@
 // What the log says, in memory: every group with its hard state, its start and where its entries are. Frames are applied to it from their encoded
 // table, the same way when they are written and when they are recovered, so the two cannot differ.
 import { assert, must } from '#base/assert'
-import { readUint64 } from '#base/bytes'
+import { readUint64 } from '#base/binary/bytes'
 import { type ConfState, type GroupId, HARD_STATE_NONE, type LogIndex, type LogStart, START_NONE, type Term } from '../../core/message.ts'
 import type { GroupWrite, LogDamage, LogPressure, LogScrub, RecoveredGroup } from '../../log-store.ts'
 import {

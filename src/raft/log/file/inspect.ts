@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether the bytes at a place of a segment are the frame that belongs there, and if not, whether an interrupted write can have left them (R45).
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import type { DiskFile } from '#base/port/disk'
 import { flippedByte, isSingleBitFlip } from './bit-damage.ts'
 import {

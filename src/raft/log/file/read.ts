@@ -3,7 +3,7 @@
 // segment, has kept since it was written, so that neither rot nor a misdirected write is taken for data (E6).
 
 import { must } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import type { Entry, LogIndex } from '../../core/message.ts'
 import { damaged } from './damage.ts'
 import { entryKindOf, type LogPosition } from './frame.ts'

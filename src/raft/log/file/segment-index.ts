@@ -11,8 +11,8 @@
 // `base`, `size` and `header crc` say which segment it is of, and `chain` is the crc of its last frame, which the next segment repeats. `last` is the last
 // index of the group when the segment ended, whether or not that entry is in it: entries above, of earlier segments, are void. `pages` is the offset of the group's first page.
 import { must } from '#base/assert'
-import { readUint64, writeUint64 } from '#base/bytes'
-import { crc32c } from '#base/crc32c'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
+import { crc32c } from '#base/binary/crc32c'
 import type { GroupId, LogIndex, Term } from '../../core/message.ts'
 import type { LogPosition } from './frame.ts'
 

@@ -3,7 +3,7 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { DuplexListener, RpcDuplex } from '#contract/client/rpc'
+import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { Wire } from '../wire/wire.ts'
 import { FramePacker, FrameUnpacker } from './frame-codec.ts'
 

@@ -8,8 +8,8 @@
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { malformed } from '../proto-bytes.ts'
-import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from '../status.ts'
+import { malformed } from '../wire/proto-bytes.ts'
+import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from '../wire/status.ts'
 
 /** A batch of 256 KiB with what goes ahead of it still fits. */
 const MESSAGE_BYTES = 260 * 1024

@@ -3,7 +3,7 @@
 import { type ClientDuplexStream, status as GRPC, Metadata, type StatusObject } from '@grpc/grpc-js'
 import type { PlatformError } from '#base/error'
 import type { ServerCall } from '../grpc-call.ts'
-import { CallFailure } from '../status.ts'
+import { CallFailure } from './status.ts'
 import type { CallerWire, ServedWire, Wire, WireListener } from './wire.ts'
 
 class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> implements Wire {

@@ -2,7 +2,7 @@
 // The operator of a cluster under load and faults: adds an engine, waits until it votes in logs, then drains and removes a node, all by the commands that a person would give, and gives
 // a command again when it has failed. Meanwhile the disk of a leader reaches its limit, and stays there until others lead.
 import type { GroupStatus } from '#raft'
-import { GROUP } from '../../../../roles/group-ids.ts'
+import { GROUP } from '../../../../roles/wiring/group-ids.ts'
 import type { SimRandom } from '../../random.ts'
 import { addressOf } from '../meta/meta-program.ts'
 import type { BrokerCluster, BrokerNode, ClusterOrder } from './broker-cluster.ts'

@@ -7,7 +7,7 @@
 //   log matching           index and term name entry and prefix      membership             a leader has one change not committed at most (R32), and
 //   leader completeness    a new leader has what was committed                              makes it after an entry of its term is committed (R33)
 //   durability             a restart finds what was synced
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import type { ConfState, Entry, GroupStatus, GroupWrite, LogIndex, NodeId, RecoveredGroup, Term } from '#raft'
 import { SimFailure } from '../../world.ts'
 import { ReplicaLog } from './replica-log.ts'

@@ -3,7 +3,7 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import type { DuplexListener, RpcDuplex, RpcPeer, RpcService } from '#contract/client/rpc'
+import type { DuplexListener, RpcDuplex, RpcPeer, RpcService } from '#contract/client/cluster/rpc'
 import type { Life } from '../../life.ts'
 import type { SimRandom } from '../../random.ts'
 import type { World } from '../../world.ts'

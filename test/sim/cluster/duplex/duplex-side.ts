@@ -2,7 +2,7 @@
 // One side of a simulated two-way stream, in the process that it belongs to.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { DuplexListener, RpcDuplex } from '#contract/client/rpc'
+import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { Life } from '../../life.ts'
 import type { World } from '../../world.ts'
 import type { ByteWay } from './byte-way.ts'

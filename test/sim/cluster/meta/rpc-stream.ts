@@ -2,7 +2,7 @@
 // One stream from a server to its caller: in order, with a window, until a side ends it or it breaks.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/rpc'
+import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 import type { Life } from '../../life.ts'
 import type { SimRandom } from '../../random.ts'
 import type { RpcConditions } from './rpc-conditions.ts'

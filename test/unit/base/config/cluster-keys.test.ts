@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
-import { renderEffective } from '#base/config/render'
+import { renderEffective } from '#base/config/text/render'
 
 const META = 'roles = ["meta"]\n'
 const TWO = 'roles = ["meta"]\nmeta_addrs = { 2 = "db.example:1229", 1 = "127.0.0.1:1228" }'

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
-import { listEffective } from '#base/config/render'
+import { listEffective } from '#base/config/text/render'
 import { PROPERTY_HEADER } from '#contract/record/property-headers'
 
 const root = new URL('../../../../../', import.meta.url)

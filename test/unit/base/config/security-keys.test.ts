@@ -5,7 +5,7 @@ import { parse } from 'smol-toml'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
-import { renderEffective } from '#base/config/render'
+import { renderEffective } from '#base/config/text/render'
 
 const load = (text: string) => loadConfig({ file: { name: 'config.toml', text, table: parse(text) } })
 

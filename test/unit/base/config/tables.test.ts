@@ -7,7 +7,7 @@ import { duration, integer, optional, tables } from '#base/config/key'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
 import { readTables } from '#base/config/read-tables'
-import { renderEffective } from '#base/config/render'
+import { renderEffective } from '#base/config/text/render'
 
 const file = (text: string) => ({ name: 'config.toml', text, table: parse(text) })
 

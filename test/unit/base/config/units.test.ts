@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { formatDuration, parseDuration } from '#base/config/duration'
-import { editDistance, nearest } from '#base/config/nearest'
-import { formatSize, parseSize } from '#base/config/size'
-import { lineInTable, tomlLines, tomlPlaces } from '#base/config/toml-lines'
+import { formatDuration, parseDuration } from '#base/config/text/duration'
+import { editDistance, nearest } from '#base/config/text/nearest'
+import { formatSize, parseSize } from '#base/config/text/size'
+import { lineInTable, tomlLines, tomlPlaces } from '#base/config/text/toml-lines'
 
 describe('durations', () => {
   it('are numbers and units, in the words that people use', () => {

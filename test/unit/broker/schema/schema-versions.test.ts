@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster-table'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { type SchemaVersion, SchemaVersions } from '../../../../src/broker/schema/schema-versions.ts'
 
 const HOUR_MS = 3_600_000

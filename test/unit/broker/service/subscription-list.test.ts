@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { StoredSession } from '#contract/client/meta-client'
-import type { SubscriptionFilter, SubscriptionPlace } from '#contract/client/subscription-directory'
+import type { SubscriptionFilter, SubscriptionPlace } from '#contract/client/directory/subscription-directory'
 import type { SessionKey, Subscription } from '#contract/record/session'
 import { NodeClock } from '#runtime'
 import { AllNodes } from '#server'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { ATTRIBUTE, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { batchBytesOf, entryNumberOf, numberedEntry } from '../../../../src/engine/log/append-number.ts'
+import { batchBytesOf, entryNumberOf, numberedEntry } from '../../../../src/engine/log/append/append-number.ts'
 import {
   decodeControl,
   encodeForget,
@@ -12,7 +12,7 @@ import {
   encodeRemove,
   encodeWritten,
   isBatch,
-} from '../../../../src/engine/log/control-record.ts'
+} from '../../../../src/engine/log/append/control-record.ts'
 import {
   decodeChunk,
   decodeState,
@@ -21,7 +21,7 @@ import {
   encodeState,
   encodeWriter,
   LogKeys,
-} from '../../../../src/engine/log/key-layout.ts'
+} from '../../../../src/engine/log/store/key-layout.ts'
 import { batchOf } from '../engine-node.ts'
 
 test('control records come back as they were, and are not taken for batches', () => {

@@ -2,7 +2,7 @@
 // One log on three nodes and more, with consensus and log files as in production.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { NumberedOutcome } from '../../../../src/engine/log/append-number.ts'
+import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
 import { batchOf } from '../engine-node.ts'
 import { type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 

@@ -2,7 +2,7 @@
 // A node that writes to a log of several replicas the way brokers do: batches by number, a few at a time, and again to the next leader when one does not answer.
 import assert from 'node:assert/strict'
 import { RecordBatch } from '#contract/record/record-batch'
-import type { NumberedOutcome } from '../../../../src/engine/log/append-number.ts'
+import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
 import { batchOf } from '../engine-node.ts'
 import type { Replica, StripeCluster } from './stripe-cluster.ts'
 

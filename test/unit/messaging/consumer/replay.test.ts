@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { parseRfc3339 } from '#base/rfc3339'
+import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ReplayStart, replayStarts } from '../../../../src/messaging/consumer/replay.ts'
 
 describe('RFC 3339 times', () => {

@@ -2,7 +2,7 @@
 // Ids of nodes without data: no two nodes ever have the same.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { ClusterTable } from '#contract/client/cluster-table'
+import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import { BrokerNodes } from '../../../../src/meta/controller/broker-nodes.ts'
 import { HandClock } from '../../hand-clock.ts'
 

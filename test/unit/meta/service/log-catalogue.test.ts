@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { CataloguedLog } from '#contract/client/log-catalogue'
+import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import { createMetaNode, NOW_MS } from '../meta-node.ts'
 
 const log = (id: number, topic: string, storage: CataloguedLog['storage'] = 'segment'): CataloguedLog => ({

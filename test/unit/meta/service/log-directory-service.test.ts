@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { CataloguedLog, LogDirectory, LogEntry, LogFollower } from '#contract/client/log-catalogue'
+import type { CataloguedLog, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
 import { GroupKeys } from '../../../../src/meta/codec/key.ts'
 import { encodeCatalogueLog } from '../../../../src/meta/codec/log-codec.ts'
 import { createMetaNode, NOW_MS } from '../meta-node.ts'

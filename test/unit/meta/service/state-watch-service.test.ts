@@ -2,7 +2,7 @@
 // What the nodes of a cluster are told of sessions that other brokers open, close and end.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { StateFollower } from '#contract/client/state-watch'
+import type { StateFollower } from '#contract/client/cluster/state-watch'
 import type { Session, SessionKey } from '#contract/record/session'
 import { A, B, client, createMetaNode, NOW_MS, opening, will } from '../meta-node.ts'
 

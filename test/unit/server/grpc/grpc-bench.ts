@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test'
 import type { LogFields } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import type { NodeId, PeerTransport, TransportHandler } from '#base/port/peer-transport'
-import type { RpcClient } from '#contract/client/rpc'
+import type { RpcClient } from '#contract/client/cluster/rpc'
 import { CryptoRandom, NodeClock } from '#runtime'
 import { type ClusterProtection, type ClusterTls, createClusterGrpc, type GrpcServer, type KnownPeers } from '#server'
 

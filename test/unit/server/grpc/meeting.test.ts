@@ -10,7 +10,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { PemFile } from '#base/port/network'
 import { type ClusterProtection, type ClusterTls, checkClusterTls, createClusterGrpc } from '#server'
-import { encodeHello } from '../../../../src/server/grpc/peer-codec.ts'
+import { encodeHello } from '../../../../src/server/grpc/wire/peer-codec.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { BenchNode, type BenchOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-bench.ts'
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import type { RpcService, RpcSink, RpcSource, RpcStreamHandler } from '#contract/client/rpc'
+import type { RpcService, RpcSink, RpcSource, RpcStreamHandler } from '#contract/client/cluster/rpc'
 import { BenchNode } from './grpc-bench.ts'
 
 const LONG_MS = 60_000

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LiveFeed } from '#base/live-feed'
+import { LiveFeed } from '#base/pace/live-feed'
 import { HandClock } from '../../hand-clock.ts'
 import { NodeHub } from './node-hub.ts'
 

@@ -3,7 +3,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { RpcService } from '#contract/client/rpc'
+import type { RpcService } from '#contract/client/cluster/rpc'
 import { AllNodes } from '#server'
 
 export class NodeHub {

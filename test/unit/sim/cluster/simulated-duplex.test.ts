@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
-import type { DuplexHandler, RpcDuplex } from '#contract/client/rpc'
+import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
 import { FREE_WAYS, type Ways } from '../../../sim/cluster/duplex/duplex-network.ts'
 import { RpcNetwork } from '../../../sim/cluster/meta/rpc-network.ts'
 import { Life } from '../../../sim/life.ts'

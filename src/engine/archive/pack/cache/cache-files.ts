@@ -5,7 +5,7 @@ import { ignoreFailure, isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
-import { Exclusive } from '../../../log/exclusive.ts'
+import { Exclusive } from '../../../log/care/exclusive.ts'
 import { Gate } from './gate.ts'
 
 /** Who has bytes in a file. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Pieces that have been checked and decoded, for all readers together. Readers that want a piece at the same time share the work for it.
-import type { LoopShare } from '#base/loop-share'
+import type { LoopShare } from '#base/pace/loop-share'
 import { damagedPack, type Piece } from '../format/pack-directory.ts'
 import type { Decoded } from '../format/piece-codec.ts'
 import type { PackMetrics } from '../pack-metrics.ts'

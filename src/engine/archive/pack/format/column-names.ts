@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The names of the topics of a column. `pack-directory.ts` has the grammar.
-import { copyBytes, viewOf } from '#base/byte-copier'
+import { copyBytes, viewOf } from '#base/binary/byte-copier'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
 import { type Decoded, PIECE_BYTES } from './piece-codec.ts'
 import { VarintReader, VarintWriter } from './varint.ts'

@@ -19,7 +19,7 @@
 // Names, cells, times, places and the head are *pieces*. They follow each other without gaps, and the directory lists the length of each and, unless it is empty, its CRC.
 // The CRC in the trailer covers the rest of the directory. Later versions keep the trailer.
 import { assert, must } from '#base/assert'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The pieces of a pack as bytes and in memory. `pack-directory.ts` has the grammar. What is decoded here has passed its CRC.
 import { assert } from '#base/assert'
-import { viewOf } from '#base/byte-copier'
+import { viewOf } from '#base/binary/byte-copier'
 import { RECORD_HEADER_BYTES } from '#contract/record/record-batch'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
 import { unzigzag, VarintReader, VarintWriter, zigzag } from './varint.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sequences of numbers of variable length (base/varint.ts) and of bytes.
+// Sequences of numbers of variable length (base/binary/varint.ts) and of bytes.
 
 import { assert } from '#base/assert'
-import { copyBytes } from '#base/byte-copier'
-import { varintBytes, writeVarint } from '#base/varint'
+import { copyBytes } from '#base/binary/byte-copier'
+import { varintBytes, writeVarint } from '#base/binary/varint'
 
 /** A difference as a number that is not negative: 0, -1, 1, -2 become 0, 1, 2, 3. */
 export const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The groups of all nodes: a list is merged from the pages of the nodes, and a question about one group goes to its coordinator.
 import { compareKeys, mergePages, type PageOrder } from '#broker'
-import type { EveryNode, PartOfNodes } from '#contract/client/every-node'
+import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, OffsetReset } from '../group-directory.ts'
 import { failureOf, type OwnGroups, type OwnPage } from './own-groups.ts'

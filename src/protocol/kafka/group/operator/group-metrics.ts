@@ -2,10 +2,10 @@
 // Gauges of the groups that this node coordinates. They are measured in rounds, so a scrape only copies numbers.
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import { Rounds } from '#base/rounds'
+import { Rounds } from '#base/pace/rounds'
 import type { Coordinator } from '../coordinator.ts'
 import type { LagSurvey } from './lag.ts'
 

@@ -2,7 +2,7 @@
 // Answers an operator's questions about the groups that this node coordinates.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.ts'
 import type { TimeSearch } from '../../fetch/time-search.ts'

@@ -6,7 +6,7 @@
 //                'h'                                                   head of the members
 //                'm' slot u8 | index u16                               what does not fit into the head
 //                'o' topic id (16 bytes) | block u32                   committed offsets
-import { prefixEnd } from '#base/bytes'
+import { prefixEnd } from '#base/binary/bytes'
 import type { KvSpan } from '#contract/client/kv-client'
 
 export const GROUP_ID_BYTES_MAX = 2048

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeProducers: the idempotent producers that partitions remember.
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import { api, type ResponseOf } from '../../codec/api.ts'
 import { array, int16, int32, int64, list, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'

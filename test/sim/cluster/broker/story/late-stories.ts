@@ -2,7 +2,7 @@
 // What comes to a log late or for the second time: batches, releases of packet ids, wills. Each must be stored once.
 import { must } from '#base/assert'
 import type { StorageType } from '#contract/client/engine-client'
-import { GROUP } from '../../../../../roles/group-ids.ts'
+import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { Puppet } from './puppet.ts'
 import { type Stage, StoryFailure } from './stage.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What subscribers get when logs change their leaders, come into being or lose what is old, and when clocks are wrong.
 import { must } from '#base/assert'
-import { GROUP } from '../../../../../roles/group-ids.ts'
+import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import type { Player } from './player.ts'
 import { Rivals } from './rivals.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What becomes of sessions and wills when nodes die, or cannot reach each other.
-import { GROUP } from '../../../../../roles/group-ids.ts'
+import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { Rivals } from './rivals.ts'
 import { type Stage, StoryFailure } from './stage.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A device says "online" in a retained message, and its will says "offline". Whatever becomes of its node, the will is the last word of a connection.
 import { must } from '#base/assert'
-import { GROUP } from '../../../../../roles/group-ids.ts'
+import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { Puppet } from './puppet.ts'
 import { type Stage, StoryFailure } from './stage.ts'

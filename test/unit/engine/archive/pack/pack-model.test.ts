@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readPackHead } from '../../../../../src/engine/archive/pack/pack-head.ts'
-import { FilterSet } from '../../../../../src/engine/log/filter-set.ts'
+import { FilterSet } from '../../../../../src/engine/log/read/filter-set.ts'
 import { SimDisk } from '../../../../sim/disk.ts'
 import { SimRandom } from '../../../../sim/random.ts'
 import { MemoryStore } from '../memory-store.ts'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Compaction } from '#contract/client/partition-client'
-import type { NumberedOutcome } from '../../../../../src/engine/log/append-number.ts'
+import type { NumberedOutcome } from '../../../../../src/engine/log/append/append-number.ts'
 import { KEYS_MAX } from '../../../../../src/engine/log/compaction/latest-positions.ts'
 import { LogCompaction, type Step } from '../../../../../src/engine/log/compaction/log-compaction.ts'
 import { recordsOf } from '../../engine-node.ts'

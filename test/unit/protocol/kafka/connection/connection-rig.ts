@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { loadConfig } from '#base/config/load'
-import { LoopShare } from '#base/loop-share'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Metrics } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
 import { DeadlineWheel, RefusalLog, Security, type SecuritySettings, securitySettings } from '#broker'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import type { ClusterStanding, StandingFollower } from '#contract/client/cluster-standing'
+import type { ClusterStanding, StandingFollower } from '#contract/client/cluster/cluster-standing'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Session } from '#contract/record/session'
 import { durableLogsOf, LateSequences, Publisher, ShardRouter } from '#messaging'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { crc32c } from '#base/crc32c'
+import { crc32c } from '#base/binary/crc32c'
 import { isSingleBitFlip } from '../../../../../src/raft/log/file/bit-damage.ts'
 import { SimRandom } from '../../../../sim/random.ts'
 

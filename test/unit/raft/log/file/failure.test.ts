@@ -243,7 +243,7 @@ describe('what a write costs and leaves', () => {
     const disk = new SimDisk()
     await (await opened(disk)).close()
     const file = await disk.open('wal/00000000000000000000.log', 'open')
-    const { crc32c } = await import('#base/crc32c')
+    const { crc32c } = await import('#base/binary/crc32c')
     const header = await file.read(0, 24)
     header.writeUInt32BE(2, 4)
     header.writeUInt32BE(crc32c(header, 0, 0, 20), 20)

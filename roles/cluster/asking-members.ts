@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// How a node that is not composed yet asks the members of its cluster, for as long as it takes to get an answer.
+import { BROKER_NODES_FROM, onlyServesClients } from '#base/broker-node'
+import type { Config } from '#base/config/schema'
+import type { Clock } from '#base/port/clock'
+import type { FileReader } from '#base/port/file-reader'
+import type { Logger } from '#base/port/logger'
+import { CryptoRandom } from '#runtime'
+import { createOperatorClient, type OperatorClient } from '#server'
+import { linkOptions } from './cluster-grpc.ts'
+import { SILENT } from '../wiring/silent-logger.ts'
+import { withHealth } from '../wiring/waiting-health.ts'
+
+const PAUSE_MS = 1_000
+/** A node that waits says so once in so many rounds. */
+const ROUNDS_QUIET = 10
+
+export interface AskingPorts {
+  readonly files: FileReader
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** What a node waits for: as /health/ready and as the log tell it. */
+export interface Waiting {
+  readonly told: string
+  readonly logged: string
+}
+
+/** What was asked for, or why nobody has answered yet. */
+export type Reply<Answer> = { readonly answer: Answer } | { readonly problem: string }
+
+/** `ask` is called until it has an answer. Rejects as it does, as `linkOptions` and as `withHealth`. */
+export async function askMembers<Answer>(
+  ports: AskingPorts,
+  config: Config,
+  waiting: Waiting,
+  ask: (operator: OperatorClient) => Promise<Reply<Answer>>,
+): Promise<Answer> {
+  const self = { clusterName: config.clusterName, nodeId: onlyServesClients(config.roles) ? BROKER_NODES_FROM : config.nodeId }
+  const clientPorts = { clock: ports.clock, random: new CryptoRandom(), logger: SILENT }
+  const operator = createOperatorClient(clientPorts, self, await linkOptions(ports.files, config))
+  try {
+    return await untilAnswered(ports, config, waiting, () => ask(operator))
+  } finally {
+    operator.close()
+  }
+}
+
+/** The same without a connection that is made for it. */
+export function untilAnswered<Answer>(
+  { clock, logger }: Omit<AskingPorts, 'files'>,
+  config: Config,
+  { told, logged }: Waiting,
+  ask: () => Promise<Reply<Answer>>,
+): Promise<Answer> {
+  return withHealth({ clock, logger }, config, async (tell) => {
+    tell(told)
+    for (let round = 0; ; round++) {
+      const outcome = await ask()
+      if ('answer' in outcome) return outcome.answer
+      tell(`${told}: ${outcome.problem}`)
+      if (round % ROUNDS_QUIET === 0) logger.log('warn', logged, { reason: outcome.problem })
+      await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
+    }
+  })
+}

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+// `robustmq ctl archive restore`: gives an empty data directory what the archives hold of a cluster. It writes nothing to them.
+import { chooseCluster, type FoundCluster, findClusters, type RestoredGroup, requireEmpty, restoreStates, snapshotPairs } from '#backup'
+import { must } from '#base/assert'
+import type { LoadedConfig } from '#base/config/load'
+import type { Config } from '#base/config/schema'
+import { SHARED_NUMBERS } from '#base/config/shared-numbers'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { KvPair } from '#base/port/kv'
+import type { ArchiveRestoreOrder } from '#cli'
+import type { Archive } from '#contract/client/pack-store'
+import { continuesPacks, KnownLogs, kindOfLog, type LogKind, RESTORED_INDEX, RestoredLog, searchPacks } from '#engine'
+import { RestoredMeta } from '#meta'
+import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHashing } from '#runtime'
+import { ConfiguredArchives } from '#storage'
+import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
+import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
+import { GROUP } from '../wiring/group-ids.ts'
+import { openIdentity } from '../cluster/identity.ts'
+import { directoryOf } from '../wiring/independent-groups.ts'
+import { openStore } from '../ports.ts'
+import { requireFirst, withNumbersOf } from './restore.ts'
+import { SILENT } from '../wiring/silent-logger.ts'
+
+/** What one snapshot has, as the layers read it. */
+class Survey {
+  readonly meta: RestoredMeta
+  readonly logs = new KnownLogs()
+  readonly #archives: readonly Archive[]
+
+  constructor(node: number, archives: readonly Archive[]) {
+    this.#archives = archives
+    this.meta = new RestoredMeta(node, GROUP)
+  }
+
+  take(pair: KvPair): void {
+    this.meta.take(pair)
+    this.logs.take(pair)
+  }
+
+  continues(owner: string): Promise<boolean> {
+    return continuesPacks(this.logs, this.#archives, owner)
+  }
+}
+
+/** All that was read before anything is written. */
+interface Plan {
+  /** With the numbers of groups and stripes that the old cluster had. */
+  readonly config: Config
+  readonly cluster: FoundCluster<Survey>
+  readonly logs: readonly RestoredLog[]
+  readonly groups: readonly RestoredGroup[]
+  readonly report: RestoreReport
+}
+
+/** Resolves with what is to be said. Rejects with configInvalid, with conflict when there is data, with notFound when the archives have nothing, and as they do. */
+export async function restoreFromArchives(
+  order: ArchiveRestoreOrder,
+  loaded: LoadedConfig,
+  environment: Readonly<Record<string, string | undefined>>,
+  crash: (reason: Error) => void,
+): Promise<string> {
+  const { config } = loaded
+  if (config.archive.length === 0 || !config.roles.includes('engine')) {
+    const text = 'give the configuration of the node that is to be, with its [[archive]] tables and the role engine'
+    throw new PlatformError(ERROR_CODES.configInvalid, text)
+  }
+  if (!order.isCheck) requireFirst(config)
+  const [clock, random] = [new NodeClock(), new CryptoRandom()]
+  const disk = order.isCheck ? undefined : await NodeDisk.open(config.dataPath)
+  if (disk !== undefined) await requireEmpty(disk)
+  const outside = { hashing: new NodeHashing(1), files: new NodeFileReader(), backends: new NodeBackends(), environment }
+  const archives = new ConfiguredArchives({ clock, random, logger: SILENT, ...outside }, config)
+  try {
+    const plan = await readPlan(archives.all(), order.cluster, loaded)
+    const { dataPath, nodeId } = config
+    if (disk !== undefined) {
+      const open = async () => {
+        await openIdentity(disk, random, plan.config, { dataPath, dataDirectories: [] })
+        return await openStore({ clock, disk, crash }, dataPath)
+      }
+      await restoreStates({ disk, clock }, { nodeId, open, pages: pagesOf(plan), groups: plan.groups })
+    }
+    return order.isJson ? `${JSON.stringify(plan.report)}\n` : restoreText(plan.report, clock.realtime(), disk && dataPath)
+  } finally {
+    await archives.stop()
+  }
+}
+
+async function readPlan(archives: readonly Archive[], wanted: string | undefined, loaded: LoadedConfig): Promise<Plan> {
+  const openSurvey = (): Survey => new Survey(loaded.config.nodeId, archives)
+  const clusters = await findClusters(archives, wanted, openSurvey)
+  const cluster = await chooseCluster(clusters)
+  const { newest, owner } = cluster
+  const config = newest === undefined ? withoutSnapshot(cluster, loaded) : withNumbersOf(newest.head, loaded)
+  const { meta, logs: known } = newest?.survey ?? openSurvey()
+  const kindOf = (log: number): LogKind | undefined => kindOfLog(log, config.engine.stripes, meta.logs.get(log))
+  const hasLog = (log: number): boolean => (kindOf(log)?.storage ?? 'memory') !== 'memory'
+  const found = await searchPacks(known, { archives, owner, hasLog })
+  const logs = [...known.logs.values()]
+    .filter(({ log }) => hasLog(log))
+    .map((log) => new RestoredLog(log))
+    .sort((a, b) => a.log - b.log)
+  const groups = [
+    ...[...meta.applied].map(([group, applied]) => ({ group, applied, directory: WAL_DIRECTORY })),
+    ...logs.map(({ log }) => ({
+      group: GROUP.log + log,
+      applied: RESTORED_INDEX,
+      directory: directoryOfLog(log, must(kindOf(log), 'only logs that the cluster has are restored')),
+    })),
+  ]
+  return { config, cluster, logs, groups, report: reportRestore(clusters, cluster, logs, found) }
+}
+
+const directoryOfLog = (log: number, { storage, isStripe }: LogKind): string =>
+  storage !== 'segment' ? WAL_DIRECTORY : isStripe ? SEGMENT_DIRECTORY : directoryOf(log)
+
+/** Packs do not say how many stripes there were, and with another number their topics would be looked for in other logs. */
+function withoutSnapshot({ owner, damage }: FoundCluster<Survey>, { config, settings }: LoadedConfig): Config {
+  if (settings.get(SHARED_NUMBERS.stripes)?.source.kind !== 'default') return config
+  const advice = `to restore its messages alone, without sessions, users and settings, set ${SHARED_NUMBERS.stripes} to what it had`
+  throw new PlatformError(
+    ERROR_CODES.configInvalid,
+    [...damage, `cluster ${owner} has left no snapshot that can be used: ${advice}`].join('; '),
+  )
+}
+
+/** The snapshot is read once more, since the metadata may not fit into memory. */
+async function* pagesOf({ config, cluster, logs }: Plan): AsyncGenerator<readonly KvPair[], void> {
+  const meta = new RestoredMeta(config.nodeId, GROUP)
+  if (cluster.newest !== undefined)
+    for await (const page of snapshotPairs(cluster.newest)) yield page.flatMap((pair) => meta.take(pair) ?? [])
+  yield meta.rest()
+  for (const log of logs) yield* log.pages()
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the operator's commands need of the outside: the terminal, the file of logins, and a node's own configuration.
+import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { ConfiguredNode, Shell } from '#cli'
+import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendHttp } from '#runtime'
+import type { ConfigOptions } from '../arguments.ts'
+import { askPassword } from './typed-password.ts'
+
+/** Of the process, what is needed here. */
+export interface Terminal {
+  readonly environment: Readonly<Record<string, string | undefined>>
+  readonly input: NodeJS.ReadStream
+  readonly output: NodeJS.WriteStream
+  readonly errors: NodeJS.WriteStream
+}
+
+/** `load` ends the process when the configuration is wrong. */
+export function openShell({ environment, input, output, errors }: Terminal, load: (options: ConfigOptions) => Config): Shell {
+  const logins = new PrivateFile(environment, 'login.json')
+  const lines = new InputLines(input)
+  return {
+    environment,
+    clock: new NodeClock(),
+    // A terminal that has no size says 0: in containers, for example.
+    columns: (output.isTTY && output.columns) || undefined,
+    out: (text) => void output.write(text),
+    err: (text) => void errors.write(text),
+    send: sendHttp,
+    saveBackup: async (request, place) => {
+      const { contentsOf } = await import('#backup')
+      return downloadHttp(request, place, async (name) => JSON.stringify(await contentsOf(readChunks(name))))
+    },
+    readText: async (file) => (await new NodeFileReader().read(file)).toString(),
+    readLogins: () => logins.read(),
+    writeLogins: (text) => logins.write(text),
+    askSecret: async (prompt, isNew) => {
+      if (!input.isTTY) return lines.next()
+      const typed = { setRawMode: (isRaw: boolean) => input.setRawMode(isRaw), [Symbol.asyncIterator]: () => chunksOf(input) }
+      const password = await askPassword(typed, (text) => errors.write(text), { prompt, isNew })
+      return password === undefined || password.length === 0 ? undefined : password.toString()
+    },
+    configured: async (file, settings) => nodeOf(load({ file, settings })),
+  }
+}
+
+async function nodeOf({ httpHost, httpPort, dataPath, admin }: Config): Promise<ConfiguredNode> {
+  if (httpPort === 0) throw new PlatformError(ERROR_CODES.configInvalid, 'http_port = 0 turns the admin API of this node off')
+  const anywhere = httpHost === '0.0.0.0' ? '127.0.0.1' : httpHost === '::' ? '::1' : httpHost
+  const url = `http://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
+  if (admin.password !== '') return { url, password: admin.password, problem: '' }
+  try {
+    const text = await new NodeFileReader().read(`${dataPath}/admin-password`)
+    return { url, password: text.toString().trimEnd(), problem: '' }
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return { url, password: undefined, problem: error.message }
+  }
+}
+
+/** Further questions read on where the last one ended. */
+const chunksOf = (input: NodeJS.ReadStream): AsyncIterator<Buffer> => input.iterator({ destroyOnReturn: false }) as AsyncIterator<Buffer>
+
+/** Passwords in a pipe: one on each line. */
+class InputLines {
+  readonly #input: NodeJS.ReadStream
+  #lines: string[] | undefined
+
+  constructor(input: NodeJS.ReadStream) {
+    this.#input = input
+  }
+
+  async next(): Promise<string | undefined> {
+    if (this.#lines === undefined) {
+      const chunks: Buffer[] = []
+      for await (const chunk of this.#input) chunks.push(chunk as Buffer)
+      this.#lines = Buffer.concat(chunks).toString().split(/\r?\n/)
+    }
+    return this.#lines.shift() || undefined
+  }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a start would find wrong with the files that a configuration names. Opens nothing and changes nothing, so that it can be asked beside a node that runs.
+import { type KeyPairFiles, listenersOf, type TlsSettings } from '#base/config/listener'
+import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { FileReader } from '#base/port/file-reader'
+import type { KeyPair, PemFile } from '#base/port/network'
+import { NodeSources, prepareIdentities } from '#runtime'
+import { linkOptions } from '../cluster/cluster-grpc.ts'
+import { acceptIdentity, IDENTITY_FILE } from '../cluster/identity.ts'
+
+/** All problems, a line for each. */
+export async function checkFiles(files: FileReader, config: Config): Promise<readonly string[]> {
+  const listeners = config.roles.includes('broker') ? listenersOf(config) : []
+  const certificates = listeners.flatMap(({ tls }) => (tls === undefined ? [] : [() => checkCertificates(files, tls)]))
+  const keys = config.authentication.jwt.flatMap(({ publicKey }) => (publicKey === undefined ? [] : [() => checkIssuer(files, publicKey)]))
+  const problems: string[] = []
+  for (const check of [...certificates, ...keys, () => checkLinks(files, config), () => checkData(files, config)]) {
+    try {
+      await check()
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      problems.push(error.message)
+    }
+  }
+  // Listeners share certificates.
+  return [...new Set(problems)]
+}
+
+async function checkCertificates(files: FileReader, { pair, others, ca }: TlsSettings): Promise<void> {
+  const read = async (path: string): Promise<PemFile> => ({ path, bytes: await files.read(path) })
+  const readPair = async ({ cert, key }: KeyPairFiles): Promise<KeyPair> => ({ cert: await read(cert), key: await read(key) })
+  const [main, rest] = [await readPair(pair), await Promise.all(others.map(readPair))]
+  prepareIdentities({ pair: main, others: rest, ca: ca === undefined ? undefined : await read(ca) })
+}
+
+/** A node with a join token gets the secret at its first start. */
+async function checkLinks(files: FileReader, config: Config): Promise<void> {
+  const { joinToken, secretFile } = config.cluster
+  const isAwaited = joinToken !== '' && (await files.stamp(secretFile)) === undefined
+  await linkOptions(files, isAwaited ? { ...config, cluster: { ...config.cluster, secretFile: '' } } : config)
+}
+
+async function checkIssuer(files: FileReader, path: string): Promise<void> {
+  if (new NodeSources().publicKey(await files.read(path)) !== undefined) return
+  throw new PlatformError(ERROR_CODES.configInvalid, `${path} has no public key that tokens can be signed for`)
+}
+
+/** Data of an earlier start fixes some keys. */
+async function checkData(files: FileReader, config: Config): Promise<void> {
+  const { dataPath } = config
+  let bytes: Buffer
+  try {
+    bytes = await files.read(`${dataPath}/${IDENTITY_FILE}`)
+  } catch (error) {
+    if (isPlatformError(error, ERROR_CODES.notFound)) return
+    throw error
+  }
+  acceptIdentity(bytes, config, dataPath)
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the configuration from where the command line says it is. At the start, and again at each reload.
+import { parse, TomlError } from 'smol-toml'
+import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
+import { formatProblem } from '#base/config/problem'
+import { decodeText } from '#base/config/text/encoding'
+import { findInvisible } from '#base/config/text/stray-character'
+import { explainFault } from '#base/config/text/toml-fault'
+import { messageOf } from '#base/error'
+import type { ConfigOptions } from '../arguments.ts'
+
+export type ConfigReading =
+  | ({ readonly kind: 'loaded' } & LoadedConfig)
+  /** All that is wrong, a line for each. */
+  | { readonly kind: 'refused'; readonly problems: readonly string[] }
+
+export interface ConfigSources {
+  readonly environment: Readonly<Record<string, string | undefined>>
+  readFile(name: string): Uint8Array
+}
+
+export function readConfig({ file: name, settings, runtime }: ConfigOptions, { environment, readFile }: ConfigSources): ConfigReading {
+  const file = name === undefined ? undefined : openFile(name, readFile)
+  if (typeof file === 'string') return { kind: 'refused', problems: [file] }
+  const outcome = loadConfig({ file, runtime, environment, settings })
+  return outcome.kind === 'loaded' ? outcome : { kind: 'refused', problems: outcome.problems.map(formatProblem) }
+}
+
+/** The file, or what is wrong with it. */
+function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile | string {
+  const at = (line: number | undefined): string => (line === undefined ? name : `${name}:${line}`)
+  let bytes: Uint8Array
+  try {
+    bytes = readFile(name)
+  } catch (error) {
+    return `cannot read ${name}: ${unreadable(error)}`
+  }
+  const reading = decodeText(bytes)
+  if (reading.kind === 'refused') return `${at(reading.line)}: ${reading.problem}`
+  const { text } = reading
+  const invisible = findInvisible(text)
+  if (invisible !== undefined) return `${at(invisible.line)}: ${invisible.problem}`
+  try {
+    return { name, text, table: parse(text) }
+  } catch (error) {
+    if (!(error instanceof TomlError)) throw error
+    const { line, problem } = explainFault(text, error.line, messageOf(error).split('\n', 1)[0] ?? '')
+    return `${at(line)}: ${problem}`
+  }
+}
+
+const REASONS: Readonly<Record<string, string>> = {
+  ENOENT: 'there is no such file; a relative path begins where the server is started',
+  EISDIR: 'it is a directory: name the file in it',
+  EACCES: 'this user may not read it: change its owner or its mode',
+}
+
+function unreadable(error: unknown): string {
+  const code = String((error as { readonly code?: unknown }).code)
+  return code in REASONS ? `${code}, ${REASONS[code]}` : messageOf(error)
+}

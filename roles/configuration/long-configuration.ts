@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads a long configuration again while clients are served: in a thread, and its outcome in turns of the loop.
+import type { LoadedConfig } from '#base/config/load'
+import type { Clock } from '#base/port/clock'
+import { inTurns } from '#base/pace/turns'
+import { runThread } from '#runtime'
+import type { ConfigOptions } from '../arguments.ts'
+import { ConfigAssembly, type ConfigPiece } from './config-pieces.ts'
+import type { ConfigReading } from './configuration.ts'
+
+/** From this size on a file is long: reading so much takes about 10 ms, and a thread 100 ms to begin. */
+export const LONG_BYTES = 65_536
+
+export async function readLong(options: ConfigOptions, clock: Clock, running: LoadedConfig): Promise<ConfigReading> {
+  const assembly = new ConfigAssembly(running)
+  try {
+    const pieces = await runThread('dist/roles/config-thread.js', options)
+    await inTurns(clock, pieces, (piece) => assembly.take(piece as ConfigPiece))
+  } catch (error) {
+    const { code, message } = error as { readonly code?: unknown; readonly message: string }
+    // The thread ran out of memory, or there was none to begin with.
+    if (!String(code).startsWith('ERR_WORKER_')) throw error
+    return { kind: 'refused', problems: [`there is not enough memory to read ${options.file} again: ${message}`] }
+  }
+  return assembly.finish()
+}

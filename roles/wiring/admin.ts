@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts the admin HTTP server together: what it answers, and who may ask.
+import { getConnInfo } from '@hono/node-server/conninfo'
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Ports } from '#base/port/ports'
+import { LoginThrottle, RefusalLog } from '#broker'
+import { commandLineOf } from '#cli'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { Ingest } from '#contract/http/ingest'
+import type { RegistryRoute } from '#contract/http/registry-route'
+import { type ApiRoute, hasRole } from '#contract/http/route'
+import { nobodyListens, openTunnel } from '#runtime'
+import {
+  type ApiOptions,
+  answerForAnyNode,
+  BasicLogins,
+  type ConsoleFile,
+  configRoutes,
+  createAdminApp,
+  createApi,
+  createIngestApp,
+  createRegistryApp,
+  type HttpListener,
+  HttpServer,
+  type MetricsSource,
+  nodeRoutes,
+  OperatorAccess,
+  operatorRoutes,
+  type ProcessView,
+  type RaftGroupReport,
+  type Room,
+  RuntimeConfig,
+} from '#server'
+
+/** What the admin server shows of the node that it is a part of. */
+export interface NodeView {
+  readonly unready: () => readonly string[]
+  readonly warnings: () => readonly string[]
+  readonly metrics: MetricsSource
+  /** Absent where there is no process to speak of. */
+  readonly process?: ProcessView
+  /** Files and sockets that are open, and how many can be. Absent where nobody counts them. */
+  readonly descriptors?: () => Room
+  /** Pages for people. None by default. */
+  readonly console?: readonly ConsoleFile[]
+}
+
+/** What is known once the parts of the node are put together, too. */
+export interface AdminView extends NodeView {
+  /** By id. */
+  readonly raftGroups: () => readonly RaftGroupReport[]
+  /** Of clients. */
+  readonly connections: () => number
+}
+
+/** What a node that serves clients has on its admin port besides the admin API. */
+export interface OtherApis {
+  /** Takes messages that come by HTTP. */
+  readonly ingest?: Ingest
+  /** The schema registry for Kafka clients. */
+  readonly registry?: readonly RegistryRoute[]
+}
+
+export interface AdminParts {
+  /** Starts first, so that health can be asked while the rest starts. */
+  readonly server: readonly Component[]
+  /** Starts after the metadata, which has the operators. */
+  readonly access: readonly Component[]
+}
+
+/** `routes`: those of all layers of the node. When the server is turned off, there is none, and other nodes can still ask. */
+export function composeAdmin(
+  ports: Ports,
+  config: Config,
+  view: AdminView,
+  nodes: EveryNode,
+  tables: ClusterTables,
+  routes: readonly ApiRoute[],
+  { ingest, registry = [] }: OtherApis = {},
+): AdminParts {
+  const { nodeId, clusterName, roles } = config
+  const { process } = view
+  const runtime = process && new RuntimeConfig(ports.clock, tables, process.config)
+  const ofNode =
+    process === undefined || runtime === undefined
+      ? []
+      : [...nodeRoutes(nodes, { ...view, ...process, nodeId, clusterName, roles }), ...configRoutes(process.settings, runtime)]
+  const ofAll = answerForAnyNode([...ofNode, ...routes], nodes)
+  const followers = runtime === undefined ? [] : [runtime]
+  if (config.httpPort === 0) return { server: [], access: followers }
+  const { clock, logger } = ports
+  const access = accessOf(ports, config, tables)
+  const apiOptions: ApiOptions = {
+    clock,
+    logger,
+    identify: (authorization, address) => access.identify(authorization, address),
+    addressOf: (context) => getConnInfo(context).remote.address ?? '',
+    commandLineOf,
+    takesMessages: ingest !== undefined,
+  }
+  const api = createApi([...operatorRoutes(access), ...ofAll], apiOptions)
+  const metrics = config.prometheus.enable ? view.metrics : undefined
+  const logins = new BasicLogins(access, ports.hashing)
+  const registryApp = createRegistryApp(registry, {
+    ...apiOptions,
+    open: config.admin.registryOpen,
+    identify: logins.identify.bind(logins),
+  })
+  const app = createAdminApp({
+    ...view,
+    logger,
+    metrics,
+    api,
+    registry: registryApp,
+    ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }),
+  })
+  const options = {
+    host: config.httpHost,
+    port: config.httpPort,
+    whenHeld: { logger, nobodyListens },
+    openTunnel: (server: HttpListener) =>
+      openTunnel(server, {
+        mayPass: (token, address) => isOperator(access, token, address),
+        target: () =>
+          view.process
+            ?.addresses()
+            .find((address) => address.startsWith('ws '))
+            ?.slice('ws '.length),
+      }),
+  }
+  return {
+    server: [new HttpServer(clock, options, app.fetch)],
+    access: [access, ...followers],
+  }
+}
+
+function accessOf(ports: Ports, config: Config, tables: ClusterTables): OperatorAccess {
+  const { clock, logger } = ports
+  const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
+  const throttle = new LoginThrottle(clock, {
+    attemptsMax: loginAttemptsMax,
+    backoffMaxMs: loginBackoffMax,
+    waitingMax: passwordQueueMax,
+  })
+  const refusals = new RefusalLog(clock, logger.scope('admin'))
+  const { tokenLifetime, password } = config.admin
+  return new OperatorAccess(ports, tables, throttle, (...refusal) => refusals.refused(...refusal), {
+    tokenLifetimeMs: tokenLifetime,
+    adminPassword: password,
+  })
+}
+
+/** Operators may publish. While the node starts, nobody can tell who is one. */
+function isOperator(access: OperatorAccess, token: string, address: string): boolean {
+  try {
+    const caller = access.identify(`Bearer ${token}`, address)
+    return caller !== undefined && hasRole(caller.role, 'operator')
+  } catch (error) {
+    if (isPlatformError(error, ERROR_CODES.notReady)) return false
+    throw error
+  }
+}

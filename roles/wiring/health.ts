@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// What is watched at a node of any role, and who is told of alarms.
+import type { Alarms } from '#base/alarms'
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ApiRoute } from '#contract/http/route'
+import type { RaftHost } from '#raft'
+import { AlarmWebhook, alarmRoute, HealthWatch, lookAtClocks, lookAtOpenFiles, lookAtReplicas, lookAtStalls } from '#server'
+import type { AdminView } from './admin.ts'
+import { groupKind } from './group-ids.ts'
+
+export interface HealthParts {
+  readonly components: readonly Component[]
+  readonly routes: readonly ApiRoute[]
+}
+
+export function composeHealth(
+  ports: Ports,
+  config: Config,
+  alarms: Alarms,
+  nodes: EveryNode,
+  { descriptors, connections }: Pick<AdminView, 'descriptors' | 'connections'>,
+  host: RaftHost,
+): HealthParts {
+  const { clock, network } = ports
+  const groups = () => host.groups().map(({ id, leader, absent }) => ({ kind: groupKind(id), leader, absent }))
+  const rooms = () => [...(descriptors === undefined ? [] : [descriptors()]), { used: connections(), max: network.channelsMax }]
+  const watch = new HealthWatch(clock, alarms, [
+    lookAtStalls(alarms),
+    lookAtOpenFiles(alarms, rooms),
+    lookAtReplicas(alarms, groups),
+    lookAtClocks(alarms, nodes, clock),
+  ])
+  return { components: [new AlarmWebhook(ports, config, alarms), watch], routes: [alarmRoute(nodes, alarms)] }
+}

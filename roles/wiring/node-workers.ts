@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// The workers of a node ([broker] workers): puts together what hands connections to them, what watches over them, and what asks them for their metrics.
+import { must } from '#base/assert'
+import type { Component } from '#base/component'
+import type { LoadedConfig } from '#base/config/load'
+import type { RuntimeValues } from '#base/config/runtime-keys'
+import { asMember, workerConfig } from '#base/config/worker-config'
+import type { Logger } from '#base/port/logger'
+import type { Network } from '#base/port/network'
+import { inTurns } from '#base/pace/turns'
+import { CryptoRandom, type DealtConnection, DealtNetwork, NodeNetwork, WorkerMetrics, WorkerProcess, WorkerTeam } from '#runtime'
+import type { MetricsSource } from '#server'
+import { WORKER_OPTION } from '../arguments.ts'
+import { piecesOf } from '../configuration/config-pieces.ts'
+import type { EarlyPorts, SharedProcess } from '../ports.ts'
+
+/** 32 characters of base64url. */
+const SECRET_BYTES = 24
+
+/** What runs in the node now. */
+export interface RunningConfig {
+  readonly running: LoadedConfig
+  readonly runtime: RuntimeValues
+}
+
+/** Tells the cluster that the process with this id has ended. */
+export type Bury = (node: number) => Promise<void>
+
+export class NodeWorkers implements SharedProcess {
+  readonly #early: EarlyPorts
+  readonly #now: RunningConfig
+  readonly #count: number
+  readonly #secret = new CryptoRandom().bytes(SECRET_BYTES).toString('base64url')
+  #network: DealtNetwork | undefined
+  #team: WorkerTeam<DealtConnection, WorkerProcess> | undefined
+  #metrics: WorkerMetrics | undefined
+
+  /** `count`: workers. `now` is read whenever a worker is given its configuration. */
+  constructor(early: EarlyPorts, now: RunningConfig, count: number) {
+    this.#early = early
+    this.#now = now
+    this.#count = count
+  }
+
+  /** Processes that share this machine. */
+  get processes(): number {
+    return this.#count + 1
+  }
+
+  /** What the node runs with, so that its workers can join it. */
+  asMember(node: LoadedConfig): LoadedConfig {
+    return asMember(node, this.#secret)
+  }
+
+  /** `socketsMax`: of one process. */
+  openNetwork(logger: Logger, socketsMax: number): Network {
+    this.#network = new DealtNetwork(logger, this.#count * socketsMax, new NodeNetwork(logger, socketsMax))
+    return this.#network
+  }
+
+  withMetrics(own: MetricsSource): MetricsSource {
+    this.#metrics = new WorkerMetrics(own, () => this.#team?.serving ?? new Map())
+    return this.#metrics
+  }
+
+  component(bury: Bury): Component {
+    const network = must(this.#network, 'the ports are open')
+    this.#team = new WorkerTeam(this.#early, network.dealer, {
+      count: this.#count,
+      isAlone: this.#now.running.config.metaAddrs.length === 0,
+      begin: (follower) => new WorkerProcess(WORKER_OPTION, follower),
+      configure: (number, worker) => this.#configure(number, worker),
+      bury,
+      close: () => network.close(),
+      told: (message) => message.kind === 'measured' && this.#metrics?.answered(message.question, message.text),
+    })
+    return this.#team
+  }
+
+  async #configure(worker: number, process: WorkerProcess): Promise<void> {
+    const { running, runtime } = this.#now
+    const loaded = workerConfig(this.asMember(running), worker)
+    await inTurns(this.#early.clock, piecesOf({ kind: 'loaded', ...loaded }), (piece) => process.tell({ kind: 'piece', piece }))
+    process.tell({ kind: 'configuration', worker, processes: this.processes, runtime })
+  }
+}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+// Writes numbers of variable length: seven bits in a byte, the lowest first, the high bit set in all bytes but the last. All safe integers that are not negative.
+import { assert } from '../assert.ts'
+
+export const SEVEN_BITS = 0x80
+
+export function varintBytes(value: number): number {
+  assert(Number.isSafeInteger(value) && value >= 0, 'a varint is a safe, non-negative integer')
+  let bytes = 1
+  for (let rest = value; rest >= SEVEN_BITS; rest = Math.floor(rest / SEVEN_BITS)) bytes++
+  return bytes
+}
+
+/** Returns where the next byte goes. */
+export function writeVarint(into: Buffer, value: number, at: number): number {
+  let rest = value
+  let next = at
+  for (; rest >= SEVEN_BITS; rest = Math.floor(rest / SEVEN_BITS)) into[next++] = (rest % SEVEN_BITS) | SEVEN_BITS
+  into[next++] = rest
+  return next
+}

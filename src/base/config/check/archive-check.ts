@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+// What must hold in the [[archive]] tables, and between them and the topics that name them.
+import { isLinkLocal } from '../../ip-network.ts'
+import { SECRET_REFERENCE } from '../../text/secret-reference.ts'
+import type { ArchiveType } from '../section/archive-schema.ts'
+import { nearest } from '../text/nearest.ts'
+import type { Conflict } from '../problem.ts'
+import { repetitionsOf } from './repetition.ts'
+import { type Config, rowPath, snakeCase } from '../schema.ts'
+
+/** One table of [[archive]]: durations in milliseconds, sizes in bytes. */
+export type ArchiveRow = Config['archive'][number]
+type TopicRow = Config['topic'][number]
+
+interface TypeRules {
+  readonly required: readonly (keyof ArchiveRow)[]
+  readonly optional: readonly (keyof ArchiveRow)[]
+  /** Of `url`; the first is the usual one. */
+  readonly schemes: readonly string[]
+}
+
+const TYPES: Readonly<Record<ArchiveType, TypeRules>> = {
+  directory: { required: ['path'], optional: [], schemes: [] },
+  s3: {
+    required: ['bucket', 'accessKey', 'secretKey'],
+    optional: ['url', 'region', 'prefix', 'addressing', 'sessionToken', 'ca'],
+    schemes: ['https', 'http'],
+  },
+  postgresql: { required: ['url'], optional: ['password', 'table', 'ca'], schemes: ['postgresql', 'postgres'] },
+  mysql: { required: ['url'], optional: ['password', 'table', 'ca'], schemes: ['mysql', 'mariadb'] },
+  redis: { required: ['url'], optional: ['password', 'prefix', 'ca'], schemes: ['redis', 'rediss'] },
+}
+
+const keysOfType = ({ required, optional }: TypeRules): readonly (keyof ArchiveRow)[] => [...required, ...optional]
+
+/** The keys that say where an archive is and how to get in. */
+export const PLACE_KEYS: readonly (keyof ArchiveRow)[] = [...new Set(Object.values(TYPES).flatMap(keysOfType))]
+
+export function checkArchives(config: Config): readonly Conflict[] {
+  const within = (list: string, index: number, conflicts: readonly Conflict[]): readonly Conflict[] =>
+    conflicts.map(({ path, expected }) => ({ path: `${rowPath(list, index)}.${path}`, expected }))
+  return [
+    ...repetitionsOf(config.archive.map(({ name }) => name)).map(({ index, first }) => ({
+      path: `${rowPath('archive', index)}.name`,
+      expected: `a name that ${rowPath('archive', first)} does not have already`,
+    })),
+    ...config.archive.flatMap((row, index) => within('archive', index, [...checkKeys(row), ...checkPlace(row, config.dataPath)])),
+    ...config.topic.flatMap((row, index) => within('topic', index, [...conflictsInTopic(row), ...conflictsWithNode(row, config)])),
+  ]
+}
+
+/** Between the keys of one [[topic]] table. Paths are names of its keys. */
+export function conflictsInTopic({ archive, keepLocal, storage, maxBytes }: TopicRow): readonly Conflict[] {
+  const conflicts: Conflict[] = []
+  const refuse = (path: string, expected: string): void => void conflicts.push({ path, expected })
+  if (archive === undefined) {
+    if (keepLocal !== undefined) refuse('keep_local', 'archive = "NAME" beside it; without an archive, max_age says how long messages stay')
+    return conflicts
+  }
+  if (storage === 'memory') refuse('storage', '"segment" or "rocksdb" beside archive: only messages on disk move on to an archive')
+  if (maxBytes !== undefined)
+    refuse('max_bytes', 'none beside archive, where it would limit nothing: keep_local limits what the nodes keep, max_age the archive')
+  return conflicts
+}
+
+/** Between a [[topic]] table and the rest of the configuration. Only nodes with the role engine know the archives. */
+export function conflictsWithNode(
+  { archive, storage }: TopicRow,
+  config: Pick<Config, 'roles' | 'archive' | 'engine'>,
+): readonly Conflict[] {
+  if (archive === undefined || !config.roles.includes('engine')) return []
+  const names = config.archive.map(({ name }) => name)
+  if (!names.includes(archive)) {
+    const lowered = names.map((name) => name.toLowerCase().replaceAll('-', '_'))
+    const meant = names[lowered.indexOf(nearest(archive, lowered) ?? '')]
+    const known = names.length === 0 ? 'this node has none' : `this node has ${names.map((name) => `"${name}"`).join(', ')}`
+    return [{ path: 'archive', expected: `the name of an [[archive]] table: ${meant === undefined ? known : `did you mean "${meant}"?`}` }]
+  }
+  if (storage !== undefined || config.engine.defaultStorage !== 'memory') return []
+  return [{ path: 'archive', expected: 'storage = "segment" or "rocksdb" beside it, since engine.default_storage is "memory"' }]
+}
+
+function checkKeys(row: ArchiveRow): readonly Conflict[] {
+  const rules = TYPES[row.type]
+  const own = keysOfType(rules)
+  const takes = `type = "${row.type}" takes ${own.map(snakeCase).join(', ')}`
+  const missing = rules.required.filter((key) => row[key] === undefined)
+  const foreign = PLACE_KEYS.filter((key) => row[key] !== undefined && !own.includes(key))
+  const isNowhere = row.type === 's3' && row.url === undefined && row.region === undefined
+  return [
+    ...missing.map((key) => ({ path: snakeCase(key), expected: `a value, which type = "${row.type}" needs` })),
+    ...foreign.map((key) => ({ path: snakeCase(key), expected: `no such key here: ${takes}` })),
+    ...(isNowhere ? [{ path: 'url', expected: 'the address of the server, or for Amazon a region' }] : []),
+  ]
+}
+
+function checkPlace(row: ArchiveRow, dataPath: string): readonly Conflict[] {
+  const { type, path, url } = row
+  if (type === 'directory') return path !== undefined && isInside(path, dataPath) ? [{ path: 'path', expected: OUTSIDE_OF_DATA }] : []
+  // Secrets are read when the archive is first used.
+  const expected = url === undefined || url.search(SECRET_REFERENCE) !== -1 ? undefined : expectedOfUrl(row, url)
+  return expected === undefined ? [] : [{ path: 'url', expected }]
+}
+
+export const OUTSIDE_OF_DATA = 'a directory outside of data_path: an archive has to outlive the data of the node'
+
+/** As far as the two texts tell. */
+export function isInside(path: string, directory: string): boolean {
+  const partsOf = (text: string): readonly string[] => text.split('/').filter((part, at) => part !== '.' && (part !== '' || at === 0))
+  const [inner, outer] = [partsOf(path), partsOf(directory)]
+  const isComparable = path.startsWith('/') === directory.startsWith('/') && !inner.slice(outer.length).includes('..')
+  return isComparable && outer.every((part, at) => inner[at] === part)
+}
+
+/** Completes 'expected …' for an address that the type can't use. */
+export function expectedOfUrl({ type, ca }: ArchiveRow, text: string): string | undefined {
+  const { schemes } = TYPES[type]
+  const url = URL.canParse(text) ? new URL(text) : undefined
+  if (
+    url === undefined ||
+    !schemes.includes(url.protocol.slice(0, -1)) ||
+    url.hostname === '' ||
+    text.includes('#') ||
+    url.pathname.includes('@')
+  )
+    return `an address that begins with ${schemes[0]}://${type === 's3' ? ' or http://' : '; a password with signs such as / ? # belongs into the key password'}`
+  if (isLinkLocal(url.hostname)) return 'another host: this is an address that only this machine and its neighbours know'
+  if (ca !== undefined && ['http:', 'redis:'].includes(url.protocol)) return `${url.protocol.replace(':', 's://')} beside ca`
+  if (type === 's3' && url.href !== `${url.origin}/`)
+    return 'the server alone: bucket, prefix, access_key and secret_key are keys of their own'
+  return type === 'mysql' && url.pathname.length <= 1
+    ? 'the name of a database behind the host: mysql://USER@HOST:PORT/DATABASE'
+    : undefined
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// What must hold between keys. Each rule names the key that the reader should change.
+import { checkArchives } from './archive-check.ts'
+import { checkOrders, checkSources } from '../authentication.ts'
+import { checkCluster } from './cluster-check.ts'
+import { checkListeners } from './listener-check.ts'
+import { checkMessages } from './message-check.ts'
+import { checkPorts } from './port-check.ts'
+import type { Conflict } from '../problem.ts'
+import { repetitionsOf } from './repetition.ts'
+import { type Config, rowPath } from '../schema.ts'
+import { checkSecurity } from './security-check.ts'
+import { formatSize } from '../text/size.ts'
+
+/** Between keys, and between keys and lists. `isSet` tells whether a key was given a value, instead of having its default. */
+export function checkRelations(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
+  return [
+    ...checkListeners(config, isSet),
+    ...checkPorts(config, isSet),
+    ...checkOrders(config),
+    ...checkRoles(config),
+    ...checkWorkers(config),
+    ...checkCluster(config),
+    ...checkSizes(config, isSet),
+    ...checkArchives(config),
+  ]
+}
+
+/** Inside each list. */
+export const checkLists = (config: Config): readonly Conflict[] => [
+  ...checkTopics(config),
+  ...checkViews(config),
+  ...checkSecurity(config),
+  ...checkSources(config),
+  ...checkMessages(config),
+]
+
+/** A node on its own does everything. One of several may leave something to the others. */
+function checkRoles({ roles, metaAddrs }: Config): readonly Conflict[] {
+  if (roles.length === 3) return []
+  if (metaAddrs.length === 0) return [{ path: 'roles', expected: 'all three roles, or some of them together with meta_addrs' }]
+  const isKnown = ROLES_OF_MEMBERS.some((some) => some.length === roles.length && some.every((role) => roles.includes(role)))
+  return isKnown ? [] : [{ path: 'roles', expected: 'all three roles, ["meta", "engine"], ["meta"], ["engine"] or ["broker"]' }]
+}
+
+/** Where there are no clients, nobody needs processes for them. */
+const checkWorkers = ({ roles, broker }: Config): readonly Conflict[] =>
+  broker.workers === 1 || roles.includes('broker')
+    ? []
+    : [{ path: 'broker.workers', expected: '1, or "broker" among the roles: this node serves no clients' }]
+
+const ROLES_OF_MEMBERS: readonly Config['roles'][] = [['meta', 'engine'], ['meta'], ['engine'], ['broker']]
+
+/** A log that cannot hold one packet of the largest size would refuse it for ever, or drop it at once. */
+function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean): readonly Conflict[] {
+  // A small log is no mistake of somebody who has never asked for large packets.
+  if (!isSet('mqtt.max_packet_size')) return []
+  const buffers = [
+    ['engine.memory_bytes', engine.memoryBytes],
+    ['engine.wal_bytes', engine.walBytes],
+  ] as const
+  const expected = `at least mqtt.max_packet_size, which is "${formatSize(mqtt.maxPacketSize)}"`
+  return buffers.filter(([, bytes]) => bytes < mqtt.maxPacketSize).map(([path]) => ({ path, expected }))
+}
+
+/** The first match decides, so a second table of the same filter would never have an effect. */
+const checkViews = ({ kafka }: Config): readonly Conflict[] =>
+  repetitionsOf(kafka.topic.map(({ name }) => name)).map(({ index, first }) => ({
+    path: `${rowPath('kafka.topic', index)}.name`,
+    expected: `a name that ${rowPath('kafka.topic', first)} does not have already`,
+  }))
+
+const checkTopics = ({ topic }: Config): readonly Conflict[] =>
+  repetitionsOf(topic.map(({ filter }) => filter)).map(({ index, first }) => ({
+    path: `${rowPath('topic', index)}.filter`,
+    expected: `a filter that ${rowPath('topic', first)} does not have already`,
+  }))

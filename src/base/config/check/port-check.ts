@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// No two servers of a node can have the same port of the same address. The system would refuse the second one, and name neither key.
+import { joinAddress } from '../../address.ts'
+import { kafkaListenersOf, listenersOf } from '../listener.ts'
+import type { Conflict } from '../problem.ts'
+import { type Config, rowPath } from '../schema.ts'
+
+interface Place {
+  readonly host: string
+  readonly port: number
+  /** The key that holds the port. */
+  readonly path: string
+}
+
+export function checkPorts(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
+  const places = placesOf(config)
+  return places.flatMap((place, index): readonly Conflict[] => {
+    const other = places.slice(0, index).find(({ host, port }) => port === place.port && overlap(host, place.host))
+    if (other === undefined) return []
+    // Whoever set one of the two is not helped by being told of the other.
+    const [changed, kept] = isSet(place.path) || !isSet(other.path) ? [place, other] : [other, place]
+    return [{ path: changed.path, expected: `a port of its own: ${kept.path} has ${joinAddress(kept.host, kept.port)} already` }]
+  })
+}
+
+/** What the node opens. */
+function placesOf(config: Config): readonly Place[] {
+  const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker } = config
+  const listeners = roles.includes('broker') ? listenersOf(config) : []
+  const kafka = roles.includes('broker') ? kafkaListenersOf(config) : []
+  const simple = listeners.length - listener.length
+  const workers = broker.workers === 1 ? 0 : broker.workers
+  return [
+    ...(httpPort === 0 ? [] : [{ host: httpHost, port: httpPort, path: 'http_port' }]),
+    ...(metaAddrs.length === 0 && workers === 0 ? [] : [{ host: nodeIp, port: grpcPort, path: 'grpc_port' }]),
+    ...Array.from({ length: workers }, (_, at) => ({ host: nodeIp, port: grpcPort + at + 1, path: 'broker.workers' })),
+    ...listeners.map(({ host, port, transport }, index) => ({
+      host,
+      port,
+      path: index < simple ? `mqtt.${transport}_port` : `${rowPath('listener', index - simple)}.port`,
+    })),
+    ...kafka.map(({ host, port, transport }) => ({ host, port, path: transport === 'tls' ? 'kafka.tls_port' : 'kafka.port' })),
+  ]
+}
+
+/** Whether both are reached at some address. "::" is for IPv4 too. What a name stands for is left to the system. */
+const overlap = (one: string, other: string): boolean => one === other || isAll(one, other) || isAll(other, one)
+
+const isAll = (host: string, other: string): boolean => host === '::' || (host === '0.0.0.0' && !other.includes(':'))

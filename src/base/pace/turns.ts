@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Long work in short turns: whatever else the loop has to do comes in between.
+import type { Clock } from '../port/clock.ts'
+
+/** One item may take longer by itself, and what the items set going comes on top. */
+const TURN_MS_MAX = 5
+/** Items between two looks at the clock. */
+const ITEMS = 8
+
+/** Calls `work` for each item, in order. What `work` reads may change between two items. */
+export async function inTurns<T>(clock: Clock, items: Iterable<T>, work: (item: T) => void): Promise<void> {
+  let endsMs = clock.monotonic() + TURN_MS_MAX
+  let left = ITEMS
+  for (const item of items) {
+    work(item)
+    if (--left > 0) continue
+    left = ITEMS
+    if (clock.monotonic() < endsMs) continue
+    await new Promise<void>((resolve) => clock.after(0, resolve))
+    endsMs = clock.monotonic() + TURN_MS_MAX
+  }
+}
+
+/** Steps of `spread`, and how long it takes at most. */
+const STEP_MS = 10
+const SPREAD_MS_MAX = 5_000
+const ITEMS_OF_STEP = 10
+
+/** Calls `work` for each item, in order: for a thousand a second, or so many more that all are done in five seconds. For what others have to bear, such as clients that go to them. */
+export async function spread<T>(clock: Clock, items: readonly T[], work: (item: T) => void): Promise<void> {
+  const atOnce = Math.max(ITEMS_OF_STEP, Math.ceil((items.length * STEP_MS) / SPREAD_MS_MAX))
+  for (let from = 0; from < items.length; from += atOnce) {
+    if (from > 0) await new Promise<void>((resolve) => clock.after(STEP_MS, resolve))
+    for (const item of items.slice(from, from + atOnce)) work(item)
+  }
+}

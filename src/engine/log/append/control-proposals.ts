@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// Proposes the control records of one log. They set values and never add to them, so any replica may propose them, and twice does no harm.
+import type { PlatformError } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { Position } from '#contract/client/engine-client'
+import type { ProposalWaiter } from './append.ts'
+import type { Fence } from './append-number.ts'
+import type { ArchiveChange } from '../archived/series.ts'
+import {
+  encodeArchiveChange,
+  encodeFence,
+  encodeForget,
+  encodeHold,
+  encodeRelease,
+  encodeRemove,
+  encodeTrim,
+  type Release,
+} from './control-record.ts'
+import type { HoldingChange } from '../replica/holding-table.ts'
+
+interface WaitingRelease extends Release {
+  readonly resolve: (known: boolean) => void
+  readonly reject: (error: Error) => void
+}
+
+/** What fails with these may be proposed again: another leader takes it, or it changes nothing the second time. */
+const REPEATED: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
+const REPEAT_MS = 20
+/** Publishers wait for a log without a leader as long as for their messages. */
+const PATIENCE_MS = 10_000
+
+export class ControlProposals {
+  readonly #clock: Clock
+  readonly #submit: (data: Buffer, waiter: ProposalWaiter) => void
+  /** Other replicas may lead. */
+  readonly #isShared: () => boolean
+  #releases: WaitingRelease[] = []
+
+  constructor(clock: Clock, submit: (data: Buffer, waiter: ProposalWaiter) => void, isShared: () => boolean) {
+    this.#clock = clock
+    this.#submit = submit
+    this.#isShared = isShared
+  }
+
+  /** Resolves once it is committed, with whether the log remembered the sequence. */
+  release(publisher: number, sequence: number, epoch: number): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      this.#releases.push({ publisher, sequence, epoch, resolve, reject })
+      if (this.#releases.length === 1) queueMicrotask(() => this.#proposeReleases())
+    })
+  }
+
+  forget(publishers: readonly number[]): Promise<void> {
+    return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeForget(publishers), () => resolve(), reject))
+  }
+
+  trim(position: Position): Promise<void> {
+    return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeTrim(position), () => resolve(), reject))
+  }
+
+  /** Resolves once it is committed, with whether the log knew the topic. */
+  removeTopic(topic: string): Promise<boolean> {
+    return new Promise((resolve, reject) =>
+      this.propose(encodeRemove(topic), (reply) => resolve((reply as readonly boolean[])[0] === true), reject),
+    )
+  }
+
+  /** Resolves once it is committed, with whether it has changed anything. `term`: only in this one; without it, whoever leads decides. */
+  hold(change: HoldingChange, term?: number): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const committed = (_index: number, reply: unknown): void => resolve((reply as readonly boolean[])[0] === true)
+      this.#submit(encodeHold(change), { committed, failed: reject, ...(term !== undefined && { term }) })
+    })
+  }
+
+  /** Resolves once it is committed in this term, and applied here. */
+  fence(fence: Fence, term: number): Promise<void> {
+    return new Promise((resolve, reject) => this.#submit(encodeFence(fence), { committed: () => resolve(), failed: reject, term }))
+  }
+
+  /** Resolves once it is committed, with whether it has changed anything. */
+  changeArchive(change: ArchiveChange): Promise<boolean> {
+    return new Promise((resolve, reject) =>
+      this.propose(encodeArchiveChange(change), (reply) => resolve((reply as readonly boolean[])[0] === true), reject),
+    )
+  }
+
+  /** `committed` is given the reply of the state machine. */
+  propose(data: Buffer, committed: (reply: unknown) => void, failed: (error: PlatformError) => void): void {
+    this.#submit(data, { committed: (_index, reply) => committed(reply), failed })
+  }
+
+  /** For what does no harm the second time: a client does not notice that its log changes leaders. */
+  #proposeUntilDone(data: Buffer, committed: (reply: unknown) => void, failed: (error: PlatformError) => void): void {
+    const giveUpAtMs = this.#clock.monotonic() + PATIENCE_MS
+    const propose = (): void =>
+      this.propose(data, committed, (error) => {
+        const mayRepeat = this.#isShared() && REPEATED.has(error.code) && this.#clock.monotonic() < giveUpAtMs
+        if (mayRepeat) this.#clock.after(REPEAT_MS, propose)
+        else failed(error)
+      })
+    propose()
+  }
+
+  /** Releases of one turn go into one entry. */
+  #proposeReleases(): void {
+    const releases = this.#releases
+    this.#releases = []
+    this.#proposeUntilDone(
+      encodeRelease(releases),
+      (reply) => {
+        const known = reply as readonly boolean[]
+        for (const [at, release] of releases.entries()) release.resolve(known[at] === true)
+      },
+      (error) => {
+        for (const release of releases) release.reject(error)
+      },
+    )
+  }
+}

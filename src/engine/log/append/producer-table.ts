@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a log remembers of the producers that number their packed records: the epoch and the last batches of each (D-803). Replicas that apply only take note, as the leader
+// compared before it proposed. The table follows from the batches alone, so it is the same on all replicas, and it outlives their records.
+//
+//   producer := epoch u16 | append time u64 | first open position u64 | (first sequence u32 | count u32 | base position u64)*     in the store, oldest batch first
+//
+// The first open position is kept for transactions, and is all ones while there is none.
+import { readUint64, writeUint64 } from '#base/binary/bytes'
+import type { KvOperation } from '#base/port/kv'
+import type { Position } from '#contract/client/engine-client'
+import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { damaged, type LogKeys } from '../store/key-layout.ts'
+
+/** A producer has no more batches than this on their way to one log. */
+export const BATCHES_KEPT = 5
+/** Beyond this many, the producer that has not written for the longest time is forgotten. */
+export const PRODUCERS_MAX = 10_000
+/** So long after its last batch a producer is forgotten, by the append times of the log. */
+export const PRODUCER_AGE_MS_MAX = 7 * 24 * 3_600_000
+/** Forgotten with one batch at most: applying must stay short. */
+const FORGOTTEN_MAX = 64
+const HEAD_BYTES = 18
+const BATCH_BYTES = 16
+
+export interface ProducedBatch {
+  readonly firstSequence: number
+  readonly count: number
+  readonly base: Position
+}
+
+export interface Producer {
+  readonly id: number
+  readonly epoch: number
+  /** Of its last batch, ms since 1970. */
+  readonly appendTimeMs: number
+  /** The last ones of this epoch, at least one, in the order of the log. */
+  readonly batches: readonly ProducedBatch[]
+}
+
+export class ProducerTable {
+  /** In the order of their last batches. */
+  readonly #producers = new Map<number, Producer>()
+  /** Base position of the last batch that was noted. */
+  #lastBase: Position = -1
+
+  get(id: number): Producer | undefined {
+    return this.#producers.get(id)
+  }
+
+  all(): readonly Producer[] {
+    return [...this.#producers.values()]
+  }
+
+  restore(producers: readonly Producer[]): void {
+    this.#producers.clear()
+    this.#lastBase = -1
+    for (const producer of producers.toSorted((a, b) => lastBaseOf(a) - lastBaseOf(b))) this.#set(producer)
+  }
+
+  /** Takes note of a committed batch. Returns what changes in the store; nothing without `keys`. */
+  note(batch: RecordBatch, keys: LogKeys | undefined): readonly KvOperation[] {
+    const fields = producerFieldsOf(batch)
+    const { basePosition: base, appendTimeMs } = batch
+    // After a snapshot the table may be newer than the entries that are applied.
+    if (fields === undefined || base <= this.#lastBase) return []
+    const { producer: id, producerEpoch: epoch, firstSequence, count } = fields
+    const known = this.#producers.get(id)
+    const before = known?.epoch === epoch ? known.batches.slice(1 - BATCHES_KEPT) : []
+    const producer = { id, epoch, appendTimeMs, batches: [...before, { firstSequence, count, base }] }
+    this.#set(producer)
+    const forgotten = this.#forget(appendTimeMs - PRODUCER_AGE_MS_MAX)
+    if (keys === undefined) return []
+    return [
+      { key: keys.producer(id), value: encodeProducer(producer) },
+      ...forgotten.map((other) => ({ key: keys.producer(other), value: undefined })),
+    ]
+  }
+
+  #set(producer: Producer): void {
+    this.#producers.delete(producer.id)
+    this.#producers.set(producer.id, producer)
+    this.#lastBase = lastBaseOf(producer)
+  }
+
+  /** Forgets the producers that have not written since `beforeMs`, and those that are too many. Returns their ids. */
+  #forget(beforeMs: number): readonly number[] {
+    const forgotten: number[] = []
+    for (const { id, appendTimeMs } of this.#producers.values()) {
+      if (forgotten.length === FORGOTTEN_MAX || (appendTimeMs >= beforeMs && this.#producers.size <= PRODUCERS_MAX)) break
+      this.#producers.delete(id)
+      forgotten.push(id)
+    }
+    return forgotten
+  }
+}
+
+/** The fields of a batch that is a packed record of a producer; undefined for any other batch. */
+export function producerFieldsOf(batch: RecordBatch): PackedFields | undefined {
+  if (!batch.hasPacked) return undefined
+  const cursor = new RecordCursor()
+  cursor.reset(batch)
+  cursor.next()
+  const fields = cursor.packed
+  return fields?.producer === NO_PRODUCER ? undefined : fields
+}
+
+const lastBaseOf = ({ batches }: Producer): Position => (batches.at(-1) as ProducedBatch).base
+
+function encodeProducer({ epoch, appendTimeMs, batches }: Producer): Buffer {
+  const bytes = Buffer.allocUnsafe(HEAD_BYTES + BATCH_BYTES * batches.length)
+  bytes.writeUInt16BE(epoch, 0)
+  writeUint64(bytes, appendTimeMs, 2)
+  bytes.fill(0xff, 10, HEAD_BYTES)
+  let at = HEAD_BYTES
+  for (const { firstSequence, count, base } of batches) {
+    bytes.writeUInt32BE(firstSequence, at)
+    bytes.writeUInt32BE(count, at + 4)
+    writeUint64(bytes, base, at + 8)
+    at += BATCH_BYTES
+  }
+  return bytes
+}
+
+/** Throws dataDamaged. */
+export function decodeProducer(id: number, value: Buffer): Producer {
+  if (value.length <= HEAD_BYTES || (value.length - HEAD_BYTES) % BATCH_BYTES !== 0)
+    throw damaged(`what producer ${id} has written last has ${value.length} bytes`)
+  const batches: ProducedBatch[] = []
+  for (let at = HEAD_BYTES; at < value.length; at += BATCH_BYTES)
+    batches.push({ firstSequence: value.readUInt32BE(at), count: value.readUInt32BE(at + 4), base: readUint64(value, at + 8) })
+  return { id, epoch: value.readUInt16BE(0), appendTimeMs: readUint64(value, 2), batches }
+}

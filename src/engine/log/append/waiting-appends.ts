@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// Batches that wait for their log to be created, in order, as far as there is room.
+
+import { REFUSING_BYTES } from '#base/pace/write-budget'
+import type { AppendOutcome } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+
+export interface WaitingAppend {
+  readonly batch: RecordBatch
+  readonly done: (outcome: AppendOutcome) => void
+}
+
+export class WaitingAppends {
+  #appends: WaitingAppend[] = []
+  #bytes = 0
+  readonly #bytesMax: number
+
+  constructor(bytesMax = REFUSING_BYTES) {
+    this.#bytesMax = bytesMax
+  }
+
+  /** False when there is no room. */
+  add(batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
+    if (this.#bytes + batch.bytes.length > this.#bytesMax) return false
+    this.#appends.push({ batch, done })
+    this.#bytes += batch.bytes.length
+    return true
+  }
+
+  /** All of them; none are left. */
+  take(): readonly WaitingAppend[] {
+    const taken = this.#appends
+    this.#appends = []
+    this.#bytes = 0
+    return taken
+  }
+}

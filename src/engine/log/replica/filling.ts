@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+// Gets the older records of a log for a replica that lacks them, from one that is whole. They go into the key-value store, also those of a log of type segment: as what has moved there
+// from its files (clearing.ts), since a Raft log can't grow at its front. New records come by the Raft log meanwhile.
+import { must } from '#base/assert'
+import type { KvOperation } from '#base/port/kv'
+import type { LogId, Position, ReadResult } from '#contract/client/engine-client'
+import { RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { ChunkBuilder } from '../store/chunk-builder.ts'
+import { FilterSet } from '../read/filter-set.ts'
+import type { PartialReplica } from './holding-table.ts'
+import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRecordKey, removalOf } from '../store/key-layout.ts'
+import { addRecordKeys } from '../store/record-keys.ts'
+import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
+import { encodeHeld } from '../store/reference.ts'
+import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
+import type { Topic } from '../topic/topic.ts'
+
+const PAGE_BYTES = 1024 * 1024
+/** Where these records were in the Raft log is not known here. They are older than all that are in it. */
+const FIRST_ENTRY = 1
+/** Chunks removed in one write. */
+const CHUNKS_STEP = 256
+
+/** A replica that has all records. Rejects with notReady when none answers. */
+export interface WholeReplica {
+  /** Records of all topics, as `EngineClient.read` gives them with `asStored`. */
+  readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult>
+  positionAt(log: LogId, timeMs: number): Promise<Position>
+}
+
+export class Filling {
+  readonly #machine: StripeMachine
+  readonly #store: StripeStore
+  readonly #builder = new ChunkBuilder()
+  readonly #selection = new RecordSelection()
+  readonly #everything = new FilterSet('all')
+  readonly #cursor = new RecordCursor()
+  /** Everything before it is here, if it is of the same order to fill as now. */
+  #at: Position = 0
+  #since = 0
+  #replacements = -1
+
+  constructor(machine: StripeMachine) {
+    this.#machine = machine
+    this.#store = must(machine.stored, 'only a log that is stored is filled')
+  }
+
+  /** Gets some more. Resolves with its bytes; with 'whole' when nothing is missing, and with 'early' when the replica can't be filled yet. */
+  async step(others: WholeReplica): Promise<number | 'whole' | 'early'> {
+    const { log, replacement, end } = this.#machine
+    const own = this.#order
+    // After a snapshot the table may be newer than the records.
+    if (own === undefined || end < own.from) return 'early'
+    if (own.since !== this.#since || replacement.count !== this.#replacements) {
+      const start = await others.positionAt(log, 0)
+      await replacement.care(() => this.#begin(own, start))
+      return 0
+    }
+    if (this.#at >= own.from) {
+      // The other replica may have left to archives any of what it was asked for.
+      this.#store.writer.add([this.#machine.archive.thin(own.from)], 0)
+      // No entry of the Raft log brings these records back.
+      await this.#store.writer.persist()
+      return 'whole'
+    }
+    const page = await others.readAll(log, this.#at, PAGE_BYTES)
+    return await replacement.care(() => this.#take(own, page))
+  }
+
+  get #order(): PartialReplica | undefined {
+    const { own } = this.#machine.holdings
+    return own?.holding === 'filling' ? own : undefined
+  }
+
+  /** What is left of earlier records may have gaps. */
+  async #begin(own: PartialReplica, start: Position): Promise<void> {
+    if (this.#order !== own) return
+    const { log, writer, removed } = this.#store
+    // The other replica may have compacted less.
+    writer.add([{ key: log.keys.compaction, value: undefined }], 0)
+    await writer.persist()
+    for (;;) {
+      const chunks = await log.chunks(0, own.from, CHUNKS_STEP)
+      if (chunks.length === 0) break
+      writer.add(
+        chunks.flatMap((chunk) => removalOf(chunk, log.keys)),
+        chunks.reduce((sum, { bytes }) => sum + bytes, 0),
+      )
+      await writer.persist()
+    }
+    // The same records come in other chunks.
+    this.#machine.catchUp.forget()
+    if (this.#order !== own) return
+    const first = Math.min(start, own.from)
+    if (first > this.#machine.start) {
+      this.#machine.raiseStart(first)
+      removed.begin(first)
+    }
+    this.#at = this.#machine.start
+    this.#since = own.since
+    this.#replacements = this.#machine.replacement.count
+  }
+
+  async #take(own: PartialReplica, { batches, next }: ReadResult): Promise<number> {
+    // The log was told otherwise, or replaced, since it asked.
+    if (this.#order !== own || this.#machine.replacement.count !== this.#replacements) return 0
+    const { log, writer } = this.#store
+    const operations: KvOperation[] = []
+    const touched = new Set<Topic>()
+    let bytes = 0
+    for (const given of batches) {
+      const wanted = { filters: this.#everything, from: this.#at, to: own.from }
+      const selected = this.#selection.select([given], wanted, undefined)
+      if (selected === undefined) continue
+      // The log may begin inside a packed record.
+      const base = Math.min(this.#at, firstRecordOf(selected).position)
+      const batch = selected.basePosition < base ? this.#beginningAt(base, selected) : selected
+      if (this.#builder.isFullFor(batch)) bytes += this.#close(operations)
+      const end = endOf(batch)
+      const topics = batch.topics.map((name) => this.#store.dictionary.touchOld(name, end - 1))
+      for (const topic of topics) touched.add(topic)
+      addRecordKeys(log.keys, batch, topics, this.#cursor, operations)
+      this.#builder.add(batch, topics, end)
+    }
+    if (!this.#builder.isEmpty) bytes += this.#close(operations)
+    for (const topic of touched) {
+      topic.savedLast = topic.last
+      operations.push({ key: log.keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
+    }
+    this.#at = Math.min(Math.max(this.#at, next), own.from)
+    writer.add(operations, -bytes)
+    await writer.room()
+    return bytes
+  }
+
+  /** A chunk begins where the one before ends, at the earliest. */
+  #beginningAt(base: Position, batch: RecordBatch): RecordBatch {
+    const builder = new RecordBatchBuilder()
+    const cursor = this.#cursor
+    cursor.reset(batch)
+    while (cursor.next())
+      builder.copy(batch, cursor, builder.topic(must(batch.topics[cursor.topic], 'a record has a topic of its batch')), base)
+    const moved = builder.build()
+    moved.stamp(base, batch.appendTimeMs, batch.term)
+    return moved
+  }
+
+  #close(operations: KvOperation[]): number {
+    const { keys } = this.#store.log
+    const chunk: KvOperation[] = []
+    const { bytes } = this.#builder.close(keys, chunk)
+    for (const { key, value } of chunk) operations.push({ key, value: value && this.#valueFor(key, value) })
+    return bytes
+  }
+
+  /** In a log of type segment, references hold their records, and a chunk says that they are in no entry. */
+  #valueFor(key: Buffer, value: Buffer): Buffer {
+    if (this.#machine.entries === undefined) return value
+    if (isRecordKey(key)) return encodeHeld(key, RecordBatch.parse(value).recordCount, value)
+    if (!isChunkKey(key)) return value
+    const { end, appendTimeMs, bytes, topicIds } = decodeChunk(key, value, false)
+    return encodeChunk(end, appendTimeMs, bytes, topicIds, { first: FIRST_ENTRY, count: 0, isTrimmed: true })
+  }
+}

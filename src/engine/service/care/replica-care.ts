@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Does what the leaders of the logs have said of the replicas of this node: one that is to have the newest records only lets go of the others, and one that is to be whole gets what it lacks.
+import { isPlatformError, messageOf } from '#base/error'
+import type { Clock } from '#base/port/clock'
+import type { Logger } from '#base/port/logger'
+import { Rounds } from '#base/pace/rounds'
+import type { LogId } from '#contract/client/engine-client'
+import { Filling, type WholeReplica } from '../../log/replica/filling.ts'
+import type { PartialReplica } from '../../log/replica/holding-table.ts'
+import type { Stripe } from '../../log/stripe.ts'
+
+const ROUND_MS = 1_000
+/** Other work of the nodes goes on beside it. */
+const BYTES_PER_SECOND = 32 * 1024 * 1024
+/** How often a replica without older records learns which of them are still anywhere. */
+const START_MS = 60_000
+
+/** Moves the Raft log of a log of type segment: entries that are read stay where files are kept for readers, others where room is given back soon. */
+export type PlaceLog = (log: LogId, isRead: boolean) => Promise<void>
+
+export class ReplicaCare {
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #logs: { readonly all: readonly Stripe[] }
+  readonly #others: WholeReplica
+  readonly #place: PlaceLog
+  readonly #fillings = new WeakMap<Stripe, Filling>()
+  readonly #startsKnownMs = new WeakMap<Stripe, number>()
+  readonly #placing: Rounds
+  readonly #filling: Rounds
+  #isStopping = false
+
+  constructor(
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+    logs: { readonly all: readonly Stripe[] },
+    others: WholeReplica,
+    place: PlaceLog = async () => {},
+  ) {
+    this.#clock = clock
+    this.#logger = logger
+    this.#logs = logs
+    this.#others = others
+    this.#place = place
+    this.#placing = new Rounds(clock, ROUND_MS, () => this.#each('newest', (stripe) => this.#letGo(stripe)))
+    this.#filling = new Rounds(clock, ROUND_MS, () => this.#each('filling', (stripe, own) => this.#fill(stripe, own)))
+  }
+
+  start(): void {
+    this.#placing.start()
+    this.#filling.start()
+  }
+
+  /** What is under way does nothing more to a log. */
+  stop(): void {
+    this.#isStopping = true
+    this.#placing.stop()
+    this.#filling.stop()
+  }
+
+  /** One log after the other. */
+  async #each(holding: PartialReplica['holding'], work: (stripe: Stripe, own: PartialReplica) => Promise<void>): Promise<void> {
+    for (const stripe of this.#logs.all) {
+      const { own } = stripe.machine.holdings
+      if (own?.holding !== holding || this.#isStopping || stripe.machine.isAbandoned) continue
+      try {
+        await work(stripe, own)
+      } catch (error) {
+        // No other replica answers: the next round tries again.
+        if (!isPlatformError(error)) throw error
+        this.#logger.log('debug', 'a replica of a log stays as it is for now', { log: stripe.machine.log, reason: messageOf(error) })
+      }
+    }
+  }
+
+  /** Its records go with the next round of retention. */
+  async #letGo(stripe: Stripe): Promise<void> {
+    const { machine } = stripe
+    if (machine.entries !== undefined) await this.#place(machine.log, false)
+    const nowMs = this.#clock.monotonic()
+    if (nowMs - (this.#startsKnownMs.get(stripe) ?? 0) < START_MS) return
+    this.#startsKnownMs.set(stripe, nowMs)
+    const start = await this.#others.positionAt(machine.log, 0)
+    if (!this.#isStopping && machine.holdings.own?.holding === 'newest' && start > machine.start && start <= machine.end)
+      machine.raiseStart(start)
+  }
+
+  async #fill(stripe: Stripe, own: PartialReplica): Promise<void> {
+    const { machine } = stripe
+    const { log } = machine
+    if (machine.entries !== undefined) await this.#place(log, true)
+    const filling = this.#fillings.get(stripe) ?? new Filling(machine)
+    this.#fillings.set(stripe, filling)
+    const beganMs = this.#clock.monotonic()
+    let bytes = 0
+    while (!this.#isStopping && machine.holdings.own === own && !machine.isAbandoned) {
+      const step = await filling.step(this.#others)
+      if (step === 'early') return
+      if (step === 'whole') {
+        await stripe.tellWhole(own)
+        this.#logger.log('info', 'a replica has all records of its log', { log, bytes })
+        return
+      }
+      bytes += step
+      const aheadMs = (bytes / BYTES_PER_SECOND) * 1000 - (this.#clock.monotonic() - beganMs)
+      if (aheadMs > 0) await new Promise<void>((resolve) => this.#clock.after(aheadMs, resolve))
+    }
+  }
+}

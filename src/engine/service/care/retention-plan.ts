@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// How much is kept of which log. Stripes share the limits of the cluster; a log that belongs to one topic has those of its topic, or of the cluster, for itself.
+import { FilterList } from '#base/collection/filter-list'
+import type { LogId, StorageType } from '#contract/client/engine-client'
+import { Retention, type RetentionLimits } from '../../log/care/retention.ts'
+import { SegmentRetention, type SegmentStore } from '../../log/care/segment-retention.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import type { TopicLimits } from '../../log/care/topic-retention.ts'
+import type { RetentionRound } from './upkeep.ts'
+
+/** Logs in memory are bounded together, not each by retention. */
+const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
+
+/** Read by the rounds, each time. */
+type Mutable = { -readonly [Key in keyof RetentionLimits]: RetentionLimits[Key] }
+
+interface OwnLimits extends Mutable {
+  readonly topic: string
+}
+
+export class RetentionPlan {
+  readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  #cluster: RetentionLimits
+  #topics: FilterList<TopicLimits>
+  /** Of one rocksdb stripe. */
+  readonly #rocksdb: Mutable = { ...UNLIMITED }
+  /** Of one segment stripe: their bytes are bounded together. */
+  readonly #segment: Mutable = { ...UNLIMITED }
+  readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
+  readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
+  readonly #own = new Map<LogId, OwnLimits>()
+
+  /** `cluster`: its bytes are of all stripes of a storage type together. */
+  constructor(cluster: RetentionLimits, topics: readonly TopicLimits[], metricsOf: (storage: StorageType) => StripeMetrics) {
+    this.#metricsOf = metricsOf
+    this.#cluster = cluster
+    this.#topics = new FilterList(topics)
+    this.#apply()
+  }
+
+  setCluster(limits: RetentionLimits): void {
+    this.#cluster = limits
+    this.#apply()
+  }
+
+  setTopics(topics: readonly TopicLimits[]): void {
+    this.#topics = new FilterList(topics)
+    this.#apply()
+  }
+
+  /** Of the stripes, those that come later included. */
+  rounds(machines: readonly StripeMachine[], segments: SegmentStore): readonly RetentionRound[] {
+    for (const machine of machines) this.addStripe(machine)
+    const ofRocksdb: RetentionRound = {
+      run: async (nowMs, stopped) => {
+        // Replicas may have come, or gone, since.
+        this.#apply()
+        for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
+      },
+    }
+    return [ofRocksdb, new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)]
+  }
+
+  /** Topics share it, and it shares the limits of the others of its type. */
+  addStripe(machine: StripeMachine): void {
+    const { log, storage } = machine
+    if (storage === 'memory' || machine.stored === undefined) return
+    this.#stripes[storage].set(log, new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, this.#metricsOf(storage)))
+    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
+    this.#apply()
+  }
+
+  /** Of a log that belongs to one topic; undefined when it is in memory. `segments`: its own files. */
+  add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
+    if (machine.stored === undefined) return undefined
+    const limits: OwnLimits = { topic, ...UNLIMITED }
+    this.#own.set(machine.log, limits)
+    this.#fit(limits)
+    if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
+    const byAge = {
+      get maxAgeMs() {
+        return limits.maxAgeMs
+      },
+      maxBytes: 0,
+    }
+    const retention = new Retention(machine, byAge, this.#metricsOf(machine.storage))
+    return new SegmentRetention(segments, new Map([[machine.log, retention]]), () => limits.maxBytes)
+  }
+
+  remove(log: LogId): void {
+    this.#own.delete(log)
+    this.#stripes.segment.delete(log)
+    this.#rocksdbStripes.delete(log)
+    if (this.#stripes.rocksdb.delete(log)) this.#apply()
+  }
+
+  /** For reports. */
+  limitsOf({ log, storage }: StripeMachine): RetentionLimits {
+    const own = this.#own.get(log)
+    if (own !== undefined) return { maxAgeMs: own.maxAgeMs, maxBytes: own.maxBytes }
+    if (storage === 'memory') return UNLIMITED
+    return storage === 'rocksdb' ? this.#rocksdb : this.#cluster
+  }
+
+  #apply(): void {
+    const { maxAgeMs, maxBytes } = this.#cluster
+    this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
+    const whole = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
+    this.#rocksdb.maxBytes = Math.ceil(maxBytes / Math.max(1, whole.length))
+    for (const limits of this.#own.values()) this.#fit(limits)
+  }
+
+  #fit(limits: OwnLimits): void {
+    const ofTopic = this.#topics.first(limits.topic)
+    limits.maxAgeMs = ofTopic?.maxAgeMs || this.#cluster.maxAgeMs
+    limits.maxBytes = ofTopic?.maxBytes || this.#cluster.maxBytes
+  }
+}

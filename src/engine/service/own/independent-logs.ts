@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+// The logs that belong to one topic each: they are created at the first use, taken up again at the start, and removed. Meta's catalogue decides which there are: a log
+// takes nothing before it is in the catalogue, and its data goes only when it is struck out there (R50). Each of these steps may be cut off and is finished by the next start.
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { Kv } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
+import type { Counter } from '#base/port/metrics'
+import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
+import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
+import type { MetaClient } from '#contract/client/meta-client'
+import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { LogTable } from '../log-table.ts'
+import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { nameOfPartition } from '../partition/partition-name.ts'
+
+export interface IndependentLogsPorts {
+  readonly kv: Kv
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly crash: (reason: Error) => void
+  /** Counts topics that share a log because there are too many that have their own. */
+  readonly refused: Counter
+}
+
+interface IndependentLog {
+  readonly stripe: Stripe
+  readonly entry: CataloguedLog
+  isCatalogued: boolean
+  /** It is struck out, or may be. */
+  isDoomed: boolean
+  /** Its creation, or its removal, that is under way. Never rejects. */
+  work: Promise<void> | undefined
+}
+
+export class IndependentLogs implements OwnLogs {
+  readonly #ports: IndependentLogsPorts
+  readonly #meta: Pick<MetaClient, 'createLog' | 'removeLog' | 'logs'>
+  readonly #groups: LogGroups
+  readonly #table: LogTable
+  readonly #care: LogCare
+  readonly #logs = new Map<LogId, IndependentLog>()
+  /** Creations and removals that are under way. */
+  readonly #work = new Set<Promise<void>>()
+  #countMax: number
+  #nextId: LogId
+  /** That there are too many is told once. */
+  #toldFull = false
+  #stopping = false
+
+  constructor(
+    ports: IndependentLogsPorts,
+    meta: Pick<MetaClient, 'createLog' | 'removeLog' | 'logs'>,
+    groups: LogGroups,
+    table: LogTable,
+    care: LogCare,
+    countMax: number,
+  ) {
+    this.#ports = ports
+    this.#meta = meta
+    this.#groups = groups
+    this.#table = table
+    this.#care = care
+    this.#countMax = countMax
+    this.#nextId = table.firstIndependent
+  }
+
+  setCountMax(countMax: number): void {
+    this.#countMax = countMax
+    this.#toldFull = false
+  }
+
+  async start(): Promise<void> {
+    const { logs, nextId } = await this.#meta.logs()
+    const first = this.#table.firstIndependent
+    const left = (await this.#groups.leftovers()).filter((log) => log >= first)
+    const onDisk = new Set([...left, ...(await storedLogs(this.#ports.kv, first))].sort((a, b) => a - b))
+    this.#nextId = Math.max(this.#nextId, nextId, ...[...onDisk].map((log) => log + 1))
+    const opening: Promise<void>[] = []
+    for (const entry of logs) {
+      const log = this.#add(entry)
+      log.isCatalogued = true
+      opening.push(this.#open(log))
+      onDisk.delete(entry.id)
+    }
+    await Promise.all(opening)
+    for (const log of onDisk) await this.#finish(log, nextId)
+    if (logs.length > 0) this.#ports.logger.log('info', 'took up the logs that belong to one topic', { logs: logs.length })
+  }
+
+  obtain(storage: StorageType, topic: string): LogId | undefined {
+    const own = this.#table.named(storage, topic)?.machine.log
+    if (own !== undefined || this.#stopping) return own
+    if (this.#logs.size - this.#table.partitionCount >= this.#countMax) {
+      this.#tellFull()
+      return undefined
+    }
+    const log = this.#add({ id: this.#nextId++, storage, topic, createdAtMs: this.#ports.clock.realtime() })
+    this.#begin(log)
+    return log.entry.id
+  }
+
+  share(storage: StorageType, topic: string): LogId {
+    return this.#table.sharedOf(storage, topic).machine.log
+  }
+
+  async createPartition(partition: PartitionName): Promise<LogId> {
+    const name = nameOfPartition(partition)
+    if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `no log is made for ${partition.topic}: this node is stopping`)
+    const log =
+      this.#logs.get(this.#table.partitionOf(partition) ?? -1) ??
+      this.#add({ id: this.#nextId++, storage: 'segment', topic: name, createdAtMs: this.#ports.clock.realtime() })
+    if (log.stripe.isHeld) this.#begin(log)
+    await log.work
+    if (log.stripe.isHeld || !this.#logs.has(log.entry.id))
+      throw new PlatformError(ERROR_CODES.notReady, `partition ${partition.index} of ${partition.topic} has no log yet; try again`)
+    return log.entry.id
+  }
+
+  replicasOf(): undefined {}
+
+  /** Each log has its number at once. */
+  wait(): boolean {
+    return false
+  }
+
+  async remove(storage: StorageType, name: string): Promise<boolean> {
+    const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
+    if (log === undefined) return false
+    while (log.work !== undefined) await log.work
+    if (this.#table.named(storage, name) !== log.stripe) return true
+    await this.#track(log, this.#remove(log))
+    return true
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping = true
+    await Promise.all(this.#work)
+  }
+
+  get waiting(): readonly LogId[] {
+    return [...this.#logs.values()].filter(({ stripe, work }) => stripe.isHeld && work === undefined).map(({ entry }) => entry.id)
+  }
+
+  #add(entry: CataloguedLog): IndependentLog {
+    const stripe = this.#care.create(entry.id, entry.storage)
+    const log: IndependentLog = { stripe, entry, isCatalogued: false, isDoomed: false, work: undefined }
+    stripe.hold(() => this.#begin(log))
+    this.#logs.set(entry.id, log)
+    this.#table.add(stripe, entry.topic)
+    return log
+  }
+
+  /** Creates the log, unless that is under way. What waits for it is rejected when it fails, and the next batch tries again. */
+  #begin(log: IndependentLog): void {
+    if (log.work !== undefined || this.#stopping) return
+    this.#track(log, this.#open(log)).catch((error: unknown) => {
+      if (!isPlatformError(error)) {
+        this.#ports.crash(error as Error)
+        return
+      }
+      const { id, storage, topic } = log.entry
+      this.#ports.logger.log('warn', 'a log could not be created yet', { log: id, storage, topic, reason: messageOf(error) })
+      log.stripe.giveUp('busy')
+    })
+  }
+
+  #track(log: IndependentLog, work: Promise<void>): Promise<void> {
+    const over = (): void => {
+      log.work = undefined
+      this.#work.delete(tracked)
+    }
+    const tracked = work.then(over, over)
+    log.work = tracked
+    this.#work.add(tracked)
+    return work
+  }
+
+  async #open(log: IndependentLog): Promise<void> {
+    const { stripe, entry } = log
+    if (!log.isCatalogued) {
+      const creation = await this.#meta.createLog(entry)
+      if (creation.kind !== 'created') {
+        this.#ports.logger.log('warn', 'a log is given up before it was there: its id is not free', { log: entry.id, topic: entry.topic })
+        await this.#forget(log)
+        return
+      }
+      log.isCatalogued = true
+    }
+    if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `log ${entry.id} is not opened: this node is stopping`)
+    const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine)
+    stripe.connect(proposer, entries)
+    await leading
+    this.#care.opened(stripe, segments)
+    this.#care.begins(stripe)
+    stripe.serve()
+  }
+
+  async #remove(log: IndependentLog): Promise<void> {
+    const { stripe, entry } = log
+    if (!log.isDoomed) stripe.close('busy')
+    log.isDoomed = true
+    await stripe.drained()
+    if (!(await this.#strike(entry))) {
+      log.isDoomed = false
+      stripe.reopen()
+      throw new PlatformError(
+        ERROR_CODES.notReady,
+        `log ${entry.id} of ${entry.topic} could not be removed now and is as it was; try again`,
+      )
+    }
+    await this.#forget(log)
+    await this.#discard(entry.id, stripe)
+    this.#ports.logger.log('info', 'removed a log', { log: entry.id, storage: entry.storage, topic: entry.topic })
+  }
+
+  /** From now on there is no such log: the topic gets another. Resolves when nothing of it is under way but in its group. */
+  async #forget({ stripe, entry }: IndependentLog): Promise<void> {
+    this.#logs.delete(entry.id)
+    this.#table.remove(entry.id)
+    stripe.abandon()
+    await this.#care.closed(stripe)
+  }
+
+  /** False when the log is in the catalogue still. Rejects when that can't be known: then the log takes nothing until it is. */
+  async #strike(entry: CataloguedLog): Promise<boolean> {
+    try {
+      await this.#meta.removeLog(entry)
+      return true
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      const { logs } = await this.#meta.logs()
+      return logs.every(({ id }) => id !== entry.id)
+    }
+  }
+
+  /** First the group, so that nothing is written any more. */
+  async #discard(log: LogId, stripe?: Stripe): Promise<void> {
+    await this.#groups.remove(log)
+    await stripe?.ended()
+    await removeStoredLog(this.#ports.kv, log)
+  }
+
+  /** What is on the disk of a log that is not in the catalogue: it was removed, or nothing is known of it, and then it is kept. */
+  async #finish(log: LogId, nextId: LogId): Promise<void> {
+    const { logger } = this.#ports
+    if (log >= nextId) {
+      logger.log('warn', 'there is data of a log that the catalogue does not know; it is kept, and not served', { log })
+      return
+    }
+    logger.log('info', 'finishing the removal of a log', { log })
+    await this.#discard(log)
+  }
+
+  #tellFull(): void {
+    this.#ports.refused.add(1)
+    if (this.#toldFull) return
+    this.#toldFull = true
+    this.#ports.logger.log('warn', 'there are as many independent logs as engine.independent_logs_max allows: further topics share a log', {
+      logs: this.#logs.size - this.#table.partitionCount,
+    })
+  }
+}

@@ -1,0 +1,318 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tables of the contract on the key-value store. This node keeps all entries of a table in memory, and follows it by a watch.
+//
+//   key := 'table/' table '/' name        value := JSON {"version": 1, "entry": …}
+//   head := 'table/' table '.'            without a value; of a serial table, where it is written with every change
+import { assert, must } from '#base/assert'
+import { isPlatformError, messageOf } from '#base/error'
+import type { Clock } from '#base/port/clock'
+import type { Logger } from '#base/port/logger'
+import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
+import type { KvAction, KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
+
+const VERSION = 1
+const RETRY_MS = 1_000
+/** A node that starts has so much patience with a group that has no leader. */
+const FIRST_MS_MAX = 60_000
+
+interface Waiter {
+  readonly revision: KvRevision
+  readonly resolve: () => void
+}
+
+export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
+  readonly entries = new Map<string, Entry>()
+  readonly #name: string
+  readonly #read: (value: unknown) => Entry | undefined
+  readonly #kv: KvClient
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #prefix: string
+  readonly #head: Buffer
+  /** The head and all entries. */
+  readonly #span: KvSpan
+  /** Modification revision of each entry: a watch may tell again of what a page had already. */
+  readonly #revisions = new Map<string, KvRevision>()
+  readonly #unreadable = new Set<string>()
+  #headRevision: KvRevision = 0
+  readonly #followers: ((changed: readonly string[]) => void)[] = []
+  /** Everything up to this revision is in `entries`. */
+  #revision: KvRevision = 0
+  #waiters: Waiter[] = []
+  #loading: Promise<void> | undefined
+  #watch: KvWatch | undefined
+  #stopped = false
+  #isInterrupted = false
+  /** Ends the pause between two attempts to read for the first time. */
+  #resume: () => void = () => {}
+
+  constructor(name: string, read: (value: unknown) => Entry | undefined, kv: KvClient, clock: Clock, logger: Logger) {
+    this.#name = name
+    this.#read = read
+    this.#kv = kv
+    this.#clock = clock
+    this.#logger = logger
+    this.#prefix = `table/${name}/`
+    // '.' is the character before '/', and '0' the one behind it.
+    this.#head = Buffer.from(`table/${name}.`)
+    this.#span = { gte: this.#head, lt: Buffer.from(`table/${name}0`) }
+  }
+
+  get isComplete(): boolean {
+    return this.#unreadable.size === 0
+  }
+
+  async commit(changes: ReadonlyMap<string, Entry | undefined>): Promise<boolean> {
+    const key = this.#head
+    const writes = [...changes].map(
+      ([name, entry]): KvAction =>
+        entry === undefined ? { kind: 'delete', key: this.#keyOf(name) } : { kind: 'put', key: this.#keyOf(name), value: encode(entry) },
+    )
+    const { succeeded, revision, results } = await this.#kv.transaction({
+      compares: [{ kind: 'revision', key, revision: this.#headRevision }],
+      success: [{ kind: 'put', key, value: Buffer.alloc(0) }, ...writes],
+      failure: [{ kind: 'get', key }],
+    })
+    const [found] = results
+    await this.#reached(found?.kind === 'get' ? (found.item?.modRevision ?? 0) : revision)
+    return succeeded
+  }
+
+  async upToDate(deadlineMs: number): Promise<void> {
+    await this.#reached((await this.#kv.get(this.#head, { deadlineMs })).item?.modRevision ?? 0)
+  }
+
+  async put(name: string, entry: Entry): Promise<void> {
+    await this.#reached((await this.#kv.put(this.#keyOf(name), encode(entry))).revision)
+  }
+
+  async add(name: string, entry: Entry): Promise<boolean> {
+    const reply = await this.#kv.compareAndSet(this.#keyOf(name), 0, encode(entry))
+    await this.#reached(reply.kind === 'done' ? reply.revision : (reply.item?.modRevision ?? 0))
+    return reply.kind === 'done'
+  }
+
+  async remove(name: string): Promise<boolean> {
+    const { revision, deleted } = await this.#kv.delete(this.#keyOf(name))
+    // The revision of a deletion that found nothing is of a change elsewhere, of which this table is not told.
+    if (deleted > 0) await this.#reached(revision)
+    return deleted > 0
+  }
+
+  async refresh(name: string): Promise<void> {
+    const gte = this.#keyOf(name)
+    const { items } = await this.#kv.range({ gte, lt: Buffer.concat([gte, Buffer.of(0)]) })
+    await this.#reached(items[0]?.modRevision ?? 0)
+  }
+
+  async follow(follower: (changed: readonly string[]) => void): Promise<void> {
+    this.#loading ??= this.#loadFirst().then((changed) => {
+      this.#tell(changed)
+      void this.#keepUp()
+    })
+    await this.#loading
+    this.#followers.push(follower)
+    follower([...this.entries.keys()])
+  }
+
+  /** A `follow` that waits for a leader ends soon, by a rejection. */
+  interrupt(): void {
+    this.#isInterrupted = true
+    this.#resume()
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.interrupt()
+    this.#watch?.close()
+    this.#release(Number.POSITIVE_INFINITY)
+  }
+
+  #keyOf(name: string): Buffer {
+    return Buffer.from(this.#prefix + name)
+  }
+
+  /** Resolves when a change is in `entries`. A table that nobody follows has none to wait for. */
+  #reached(revision: KvRevision): Promise<void> {
+    if (this.#loading === undefined || this.#stopped || revision <= this.#revision) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#waiters.push({ revision, resolve })
+    })
+  }
+
+  #release(revision: KvRevision): void {
+    this.#revision = Math.max(this.#revision, revision)
+    const waiters = this.#waiters
+    this.#waiters = waiters.filter((waiter) => waiter.revision > revision)
+    for (const waiter of waiters) if (waiter.revision <= revision) waiter.resolve()
+  }
+
+  async #loadFirst(): Promise<readonly string[]> {
+    const giveUpAtMs = this.#clock.monotonic() + FIRST_MS_MAX
+    for (;;) {
+      try {
+        return await this.#load()
+      } catch (error) {
+        if (!isPlatformError(error) || this.#clock.monotonic() >= giveUpAtMs) throw error
+        if (!this.#isInterrupted) await this.#pause()
+        if (this.#isInterrupted) throw error
+      }
+    }
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#clock.after(RETRY_MS, resolve)
+      this.#resume = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+
+  /** Reads everything. Returns the names that differ from what was known. */
+  async #load(): Promise<readonly string[]> {
+    const missing = new Set([...this.entries.keys(), ...this.#unreadable])
+    const changed: string[] = []
+    let first: KvRevision | undefined
+    let head: KvRevision = 0
+    for (let gte = this.#span.gte; ; ) {
+      const { revision, items, more } = await this.#kv.range({ gte, lt: this.#span.lt })
+      first ??= revision
+      for (const item of items) {
+        if (this.#isHead(item)) {
+          head = item.modRevision
+          continue
+        }
+        const name = this.#nameOf(item)
+        missing.delete(name)
+        if (this.#set(name, item)) changed.push(name)
+      }
+      if (!more) break
+      gte = Buffer.concat([must(items.at(-1), 'a page that is not the last has a pair').key, Buffer.of(0)])
+    }
+    for (const name of missing) if (this.#delete(name)) changed.push(name)
+    // Later pages may be of a later revision: the watch tells those changes again, which alters nothing.
+    this.#headRevision = head
+    this.#release(first)
+    return changed
+  }
+
+  async #keepUp(): Promise<void> {
+    while (!this.#stopped) {
+      try {
+        this.#watch = this.#kv.watch({ ...this.#span, fromRevision: this.#revision + 1 })
+        for await (const message of this.#watch) {
+          if (message.kind === 'compacted') this.#tell(await this.#load())
+          else this.#apply(message)
+        }
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+        if (this.#stopped) return
+        this.#logger.log('warn', 'changes of a table are not seen for now, trying again', { table: this.#name, error: messageOf(error) })
+        await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
+      }
+    }
+  }
+
+  #apply(message: Exclude<KvWatchMessage, { kind: 'compacted' }>): void {
+    if (message.kind === 'events') {
+      if (message.events.some(({ item }) => this.#isHead(item))) this.#headRevision = message.revision
+      const changed = message.events
+        .filter(({ item }) => !this.#isHead(item))
+        .filter(({ kind, item }) => (kind === 'put' ? this.#set(this.#nameOf(item), item) : this.#deleteBefore(item)))
+        .map(({ item }) => this.#nameOf(item))
+      this.#tell(changed)
+    }
+    this.#release(message.revision)
+  }
+
+  #isHead({ key }: KvItem): boolean {
+    return key.equals(this.#head)
+  }
+
+  #nameOf({ key }: KvItem): string {
+    return key.toString('utf8', this.#prefix.length)
+  }
+
+  /** Whether anything has changed. */
+  #set(name: string, { value, modRevision }: KvItem): boolean {
+    if ((this.#revisions.get(name) ?? 0) >= modRevision) return false
+    const entry = this.#decode(value)
+    if (entry === undefined) {
+      this.#logger.log('error', 'an entry of a newer version, or that is none, has no effect', { table: this.#name, name })
+      const wasKnown = this.#delete(name)
+      this.#unreadable.add(name)
+      return wasKnown
+    }
+    this.#unreadable.delete(name)
+    this.#revisions.set(name, modRevision)
+    this.entries.set(name, entry)
+    return true
+  }
+
+  #delete(name: string): boolean {
+    this.#unreadable.delete(name)
+    this.#revisions.delete(name)
+    return this.entries.delete(name)
+  }
+
+  #deleteBefore(item: KvItem): boolean {
+    const name = this.#nameOf(item)
+    return (this.#revisions.get(name) ?? 0) < item.modRevision && this.#delete(name)
+  }
+
+  #decode(value: Buffer): Entry | undefined {
+    try {
+      const { version, entry } = JSON.parse(value.toString()) as { readonly version?: unknown; readonly entry?: unknown }
+      return version === VERSION ? this.#read(entry) : undefined
+    } catch {
+      return undefined
+    }
+  }
+
+  #tell(changed: readonly string[]): void {
+    if (changed.length === 0 || this.#stopped) return
+    for (const follower of this.#followers) follower(changed)
+  }
+}
+
+/** The tables of a node, each made when it is first asked for. */
+export class KvTables implements ClusterTables {
+  readonly #kv: KvClient
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #tables = new Map<string, KvTable<unknown>>()
+
+  constructor(kv: KvClient, clock: Clock, logger: Logger) {
+    this.#kv = kv
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  table<Entry>(name: string, read: (value: unknown) => Entry | undefined): ClusterTable<Entry> {
+    return this.#make(name, read)
+  }
+
+  serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry> {
+    return this.#make(name, read)
+  }
+
+  #make<Entry>(name: string, read: (value: unknown) => Entry | undefined): KvTable<Entry> {
+    assert(!this.#tables.has(name), 'a table has one owner, who hands it on')
+    const table = new KvTable(name, read, this.#kv, this.#clock, this.#logger)
+    this.#tables.set(name, table as KvTable<unknown>)
+    return table
+  }
+
+  /** For a node that is to stop while it starts. */
+  interrupt(): void {
+    for (const table of this.#tables.values()) table.interrupt()
+  }
+
+  stop(): void {
+    for (const table of this.#tables.values()) table.stop()
+  }
+}
+
+const encode = (entry: unknown): Buffer => Buffer.from(JSON.stringify({ version: VERSION, entry }))

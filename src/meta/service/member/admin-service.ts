@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+// Members and leaders of the groups of this node, and where members are reached: for its administrators, and as a service for other nodes.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
+import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
+import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
+import * as wire from '../../wire/admin-wire.ts'
+
+/** What is administered: a Raft group, as far as that takes. */
+export interface AdministeredGroup {
+  readonly id: number
+  status(): Omit<MetaGroupStatus, 'group'>
+  /** Members as of all that was committed at the time of the call, learners and those on their way out included. Rejects when no majority confirms it. */
+  currentMembers(): Promise<readonly NodeId[]>
+  changeMembers(change: MemberChange, nodes: readonly NodeId[]): Promise<void>
+  transferLeadership(to: NodeId): Promise<void>
+}
+
+/** A log: its group follows the members of the metadata by itself. */
+export type KeptGroup = Pick<AdministeredGroup, 'id' | 'status' | 'transferLeadership'>
+
+/** The logs of messages, as of now. */
+export interface AdministeredLogs {
+  readonly groups: () => readonly KeptGroup[]
+  readonly drop: MetaAdminClient['dropLog']
+}
+
+const NO_LOGS: AdministeredLogs = {
+  groups: () => [],
+  drop: async (group) => {
+    throw new PlatformError(ERROR_CODES.invalid, `this node has no logs, and can't give up group ${group}`)
+  },
+}
+
+/** Where members are reached. */
+export type AdministeredMembers = Pick<MetaAdminClient, 'members' | 'setAddress' | 'removeAddress'>
+
+/** Which nodes there are, and what is theirs to do. */
+export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain'>
+
+const NO_NODES: AdministeredNodes = {
+  admitBroker: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node lets nobody in; ask another one')),
+  drain: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node drains nobody; ask another one')),
+}
+
+export class AdminService implements MetaAdminClient {
+  readonly #groups: ReadonlyMap<number, AdministeredGroup>
+  readonly #members: AdministeredMembers
+  readonly #numbers: ReadonlyMap<string, number>
+  readonly #logs: AdministeredLogs
+  readonly #nodes: AdministeredNodes
+
+  /** `numbers`: what must be the same on all nodes, as this one has it. */
+  constructor(
+    groups: readonly AdministeredGroup[],
+    members: AdministeredMembers,
+    numbers: ReadonlyMap<string, number>,
+    logs = NO_LOGS,
+    nodes = NO_NODES,
+  ) {
+    this.#groups = new Map(groups.map((group) => [group.id, group]))
+    this.#members = members
+    this.#numbers = numbers
+    this.#logs = logs
+    this.#nodes = nodes
+  }
+
+  async status(): Promise<readonly MetaGroupStatus[]> {
+    return [...this.#groups.values(), ...this.#logs.groups()].map((group) => ({ group: group.id, ...group.status() }))
+  }
+
+  async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
+    await this.#groupOf(group).changeMembers(change, nodes)
+  }
+
+  async transferLeadership(group: number, to: NodeId): Promise<void> {
+    const log = this.#logs.groups().find(({ id }) => id === group)
+    await (log ?? this.#groupOf(group)).transferLeadership(to)
+  }
+
+  members(): Promise<MetaMembers> {
+    return this.#members.members()
+  }
+
+  async numbers(): Promise<ReadonlyMap<string, number>> {
+    return this.#numbers
+  }
+
+  async standing(node: NodeId): Promise<Standing> {
+    for (const group of this.#groups.values()) if ((await group.currentMembers()).includes(node)) return 'member'
+    const { members } = await this.members()
+    return members.some((member) => member.node === node && member.programVersion > 0) ? 'removed' : 'stranger'
+  }
+
+  setAddress(node: NodeId, address: string): Promise<void> {
+    return this.#members.setAddress(node, address)
+  }
+
+  removeAddress(node: NodeId): Promise<void> {
+    return this.#members.removeAddress(node)
+  }
+
+  admitBroker(address: string): Promise<NodeId> {
+    return this.#nodes.admitBroker(address)
+  }
+
+  drain(node: NodeId, isDrained: boolean): Promise<void> {
+    return this.#nodes.drain(node, isDrained)
+  }
+
+  dropLog(group: number): Promise<void> {
+    return this.#logs.drop(group)
+  }
+
+  rpcService(): RpcService {
+    const done = Buffer.alloc(0)
+    return {
+      unary: new Map<string, UnaryHandler>([
+        [wire.ADMIN_METHOD.status, async () => wire.encodeStatusReply(await this.status())],
+        [
+          wire.ADMIN_METHOD.changeMembers,
+          async (message) => {
+            const { group, change, nodes } = wire.decodeChangeMembers(message)
+            await this.changeMembers(group, change, nodes)
+            return done
+          },
+        ],
+        [
+          wire.ADMIN_METHOD.transferLeadership,
+          async (message) => {
+            const { group, to } = wire.decodeTransferLeadership(message)
+            await this.transferLeadership(group, to)
+            return done
+          },
+        ],
+        [wire.ADMIN_METHOD.standing, async (message) => wire.encodeStandingReply(await this.standing(wire.decodeStanding(message)))],
+        [wire.ADMIN_METHOD.numbers, async () => wire.encodeNumbersReply(await this.numbers())],
+        [wire.ADMIN_METHOD.members, async () => wire.encodeMembersReply(await this.members())],
+        [
+          wire.ADMIN_METHOD.setAddress,
+          async (message) => {
+            const { node, address } = wire.decodeSetAddress(message)
+            await this.setAddress(node, address)
+            return done
+          },
+        ],
+        [
+          wire.ADMIN_METHOD.admitBroker,
+          async (message) => wire.encodeAdmitBrokerReply(await this.admitBroker(wire.decodeAdmitBroker(message))),
+        ],
+        [
+          wire.ADMIN_METHOD.drain,
+          async (message) => {
+            const { node, isDrained } = wire.decodeDrain(message)
+            await this.drain(node, isDrained)
+            return done
+          },
+        ],
+        [
+          wire.ADMIN_METHOD.dropLog,
+          async (message) => {
+            await this.dropLog(wire.decodeDropLog(message))
+            return done
+          },
+        ],
+        [
+          wire.ADMIN_METHOD.removeAddress,
+          async (message) => {
+            await this.removeAddress(wire.decodeRemoveAddress(message))
+            return done
+          },
+        ],
+      ]),
+      serverStream: new Map(),
+    }
+  }
+
+  #groupOf(id: number): AdministeredGroup {
+    const group = this.#groups.get(id)
+    if (group !== undefined) return group
+    throw new PlatformError(ERROR_CODES.notFound, `this node has no group ${id}; its status lists those it has`, { detail: { group: id } })
+  }
+}

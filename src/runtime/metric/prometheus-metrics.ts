@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// Metrics for Prometheus on prom-client, which only this file and active-resources.ts know. Counters are plain numbers that are copied at each exposition,
+// so that counting costs an addition; the library's own counter costs fifty times that.
+import * as prometheus from 'prom-client'
+import { assert } from '#base/assert'
+import type { Counter, Histogram, LabelledValue, Metrics } from '#base/port/metrics'
+import { exposeActiveResources } from './active-resources.ts'
+import { HistogramFamily } from './bucket-histogram.ts'
+import { openDescriptors } from '../descriptors.ts'
+import { COSTLY_NAMES, FORMER_NAMES } from './metric-names.ts'
+
+type Labels = Readonly<Record<string, string>>
+
+const NO_LABELS: Labels = Object.freeze({})
+
+/** What is read at an exposition. */
+interface Source {
+  readonly labels: Labels
+  read(): number
+}
+
+/** All label combinations of one name. */
+interface Family {
+  readonly sources: Source[]
+  readonly labelNames: string
+}
+
+export class PrometheusMetrics implements Metrics {
+  readonly #registry = new prometheus.Registry()
+  readonly #families = new Map<string, Family>()
+  readonly #histograms = new Map<string, HistogramFamily>()
+
+  /** Includes the metrics of the process itself: memory, CPU, loop lag, garbage collection. */
+  constructor() {
+    prometheus.collectDefaultMetrics({ register: this.#registry })
+    for (const name of COSTLY_NAMES) this.#registry.removeSingleMetric(name)
+    exposeActiveResources(this.#registry)
+    if (openDescriptors() === 0) return
+    this.#registry.removeSingleMetric('process_open_fds')
+    this.gauge('process_open_fds', 'Number of open file descriptors.', openDescriptors)
+  }
+
+  counter(name: string, help: string, labels: Labels = NO_LABELS): Counter {
+    const tally = new Tally(labels)
+    this.#declare('counter', name, help, tally)
+    return tally
+  }
+
+  gauge(name: string, help: string, read: () => number, labels: Labels = NO_LABELS): void {
+    this.#declare(name.endsWith('_total') ? 'counter' : 'gauge', name, help, { labels, read })
+  }
+
+  gauges(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void {
+    function collect(this: prometheus.Gauge): void {
+      this.reset()
+      for (const { labels, value } of read()) this.set(labels, value)
+    }
+    new prometheus.Gauge({ name, help, labelNames, registers: [this.#registry], collect })
+  }
+
+  histogram(name: string, help: string, buckets: readonly number[], labels: Labels = NO_LABELS): Histogram {
+    const family = this.#histograms.get(name) ?? new HistogramFamily(name, help, buckets)
+    this.#histograms.set(name, family)
+    return family.member(labels)
+  }
+
+  get contentType(): string {
+    return this.#registry.contentType
+  }
+
+  /** The text that a scrape gets. */
+  async exposition(): Promise<string> {
+    return [await this.#registry.metrics(), ...[...this.#histograms.values()].map((family) => family.exposition())].join('\n')
+  }
+
+  /** Under its name, and under the one that it was released with. */
+  #declare(kind: 'counter' | 'gauge', name: string, help: string, source: Source): void {
+    this.#family(kind, name, help, source.labels).push(source)
+    const former = FORMER_NAMES.get(name)
+    if (former === undefined) return
+    const formerKind = former.endsWith('_total') ? 'counter' : 'gauge'
+    this.#family(formerKind, former, `Deprecated: the same as ${name}.`, source.labels).push(source)
+  }
+
+  #family(kind: 'counter' | 'gauge', name: string, help: string, labels: Labels): Source[] {
+    const labelNames = Object.keys(labels)
+    let family = this.#families.get(name)
+    if (family === undefined) {
+      const sources: Source[] = []
+      const shape = { name, help, labelNames, registers: [this.#registry] }
+      if (kind === 'counter') new prometheus.Counter({ ...shape, collect: collectCounters(sources) })
+      else new prometheus.Gauge({ ...shape, collect: collectGauges(sources) })
+      family = { sources, labelNames: labelNames.join() }
+      this.#families.set(name, family)
+    }
+    assert(family.labelNames === labelNames.join(), `all instruments of ${name} have the same label names`)
+    assert(!family.sources.some((source) => sameLabels(source.labels, labels)), `${name} with these labels is declared once`)
+    return family.sources
+  }
+}
+
+class Tally implements Counter, Source {
+  readonly labels: Labels
+  #count = 0
+
+  constructor(labels: Labels) {
+    this.labels = labels
+  }
+
+  add(count: number): void {
+    this.#count += count
+  }
+
+  read(): number {
+    return this.#count
+  }
+}
+
+function collectCounters(sources: readonly Source[]): prometheus.CollectFunction<prometheus.Counter> {
+  return function (this: prometheus.Counter): void {
+    this.reset()
+    for (const source of sources) this.inc(source.labels, source.read())
+  }
+}
+
+function collectGauges(sources: readonly Source[]): prometheus.CollectFunction<prometheus.Gauge> {
+  return function (this: prometheus.Gauge): void {
+    for (const source of sources) this.set(source.labels, source.read())
+  }
+}
+
+const sameLabels = (one: Labels, other: Labels): boolean => Object.keys(one).every((name) => one[name] === other[name])

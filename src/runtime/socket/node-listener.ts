@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// A listener on a port of this machine. Below are TCP or TLS, above them bare MQTT or WebSocket, in all four combinations.
+import { createServer, type Server, type Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import { joinAddress } from '#base/address'
+import { must } from '#base/assert'
+import type { Logger } from '#base/port/logger'
+import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
+import { AcceptFailures, bindServer } from './bound-server.ts'
+import { HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
+import { SocketChannel } from './socket-channel.ts'
+import type { SocketCount } from './socket-count.ts'
+import { TlsFront } from './tls-front.ts'
+import { WebSocketFront } from '../web-socket/web-socket-front.ts'
+
+/** Connections in a handshake, beside those that the owner keeps open. */
+const HANDSHAKES_MAX = 4096
+
+const TOO_MANY = Object.freeze({ code: 'EMFILE', message: 'too many sockets for the limit on open files' })
+
+export class NodeListener implements Listener {
+  readonly #options: ListenOptions
+  readonly #sockets: SocketCount
+  readonly #tls: TlsFront | undefined
+  readonly #webSocket: WebSocketFront | undefined
+  readonly #server: Server
+  readonly #acceptFailures: AcceptFailures
+  #address: string
+  #isStopped = false
+
+  /** Throws configInvalid when the certificates cannot be used. */
+  constructor(options: ListenOptions, sockets: SocketCount, logger: Logger) {
+    this.#options = options
+    this.#sockets = sockets
+    this.#acceptFailures = new AcceptFailures(logger)
+    this.#tls =
+      'tls' in options ? new TlsFront({ ...options, protocol: options.transport === 'tls' ? 'mqtt' : 'http/1.1' }, logger) : undefined
+    this.#webSocket = 'webSocket' in options ? new WebSocketFront(options, logger) : undefined
+    this.#server = this.#tls?.server ?? createServer({ noDelay: true, highWaterMark: HIGH_WATER_BYTES, allowHalfOpen: true })
+    if (options.connectionsMax !== undefined) this.#server.maxConnections = options.connectionsMax + HANDSHAKES_MAX
+    this.#address = joinAddress(options.host, options.port)
+  }
+
+  /** With port 0 the one that the system chose, once started. */
+  get address(): string {
+    return this.#address
+  }
+
+  async start(accept: (channel: Channel) => ChannelHandler): Promise<void> {
+    this.serve(accept)
+    this.#address = await bindServer(this.#server, this.#options, this.#acceptFailures)
+  }
+
+  /** Serves a connection that another process has accepted. */
+  take(socket: Socket): void {
+    socket.allowHalfOpen = true
+    socket.setNoDelay(true)
+    if (this.#tls === undefined) lowerHighWater(socket)
+    this.#server.emit('connection', socket)
+  }
+
+  /** The server's own 'close' would wait for the last channel; the port is free when `close` returns. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#webSocket?.stop()
+    if (this.#server.listening) this.#server.close()
+  }
+
+  setTls(tls: TlsMaterial): void {
+    must(this.#tls, 'only a listener with TLS shows certificates').setTls(tls)
+  }
+
+  /** Serves what `take` brings, and binds no port. */
+  serve(accept: (channel: Channel) => ChannelHandler): void {
+    const tls = this.#tls
+    if (tls === undefined) {
+      this.#server.on('connection', (socket: Socket) => {
+        if (this.#admit(socket)) this.#open(socket, undefined, accept)
+      })
+      return
+    }
+    tls.server.on('connection', (socket: Socket) => this.#admit(socket))
+    tls.server.on('secureConnection', (socket: TLSSocket) => {
+      const admission = tls.admit(socket)
+      if (admission.kind === 'admitted') this.#open(socket, admission.certificate, accept)
+    })
+  }
+
+  #admit(socket: Socket): boolean {
+    const isAdmitted = this.#sockets.admit(socket)
+    if (!isAdmitted) this.#acceptFailures.tell(this.#address, TOO_MANY)
+    return isAdmitted
+  }
+
+  /** The socket is ready for what is spoken on it. */
+  #open(socket: Socket, certificate: ClientCertificate | undefined, accept: (channel: Channel) => ChannelHandler): void {
+    // A handshake may end after the listener has been stopped.
+    if (this.#isStopped) socket.destroy()
+    else if (this.#webSocket !== undefined) this.#webSocket.take(socket, certificate, accept)
+    else SocketChannel.open(socket, this.#tls === undefined ? 'tcp' : 'tls', certificate, accept)
+  }
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+// One MQTT connection over WebSocket (MQTT 5 section 6): the stream of bytes is what the binary messages hold, wherever they begin and end. It is a channel
+// on top of the channel of its socket.
+import type { Socket } from 'node:net'
+import { must } from '#base/assert'
+import type { Channel, ChannelHandler, ClientCertificate, CloseReason, Transport } from '#base/port/network'
+import { SocketChannel } from '../socket/socket-channel.ts'
+import { CLOSE_CODE, closePayload, type FrameHandler, FrameReader, frameOf, OPCODE } from './web-socket-frame.ts'
+
+/** How long a peer may take to close its socket after the goodbye. */
+const CLOSE_MS_MAX = 2_000
+/** Beyond so much unread output a ping is not answered: only the last of several has to be (RFC 6455, 5.5.3), and the peer reads none. */
+const PONG_QUEUE_BYTES_MAX = 4_096
+/** Up to this size the bytes are copied behind the head of their frame: one buffer is cheaper than two. */
+const COPIED_BYTES_MAX = 16 * 1024
+
+export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
+  readonly #below: Channel
+  readonly #frames: FrameReader
+  /** Undefined only while `accept` runs. */
+  #handler: ChannelHandler | undefined
+  /** How the peer has broken the rules. */
+  #violation: Error | undefined
+  /** The chunk that is being read has completed a message. */
+  #hasTold = false
+  /** A close frame has been written: there is no frame after it. */
+  #isClosing = false
+
+  private constructor(below: Channel, messageBytesMax: number) {
+    this.#below = below
+    this.#frames = new FrameReader(this, messageBytesMax)
+  }
+
+  /** Takes over a socket that has just been upgraded. */
+  static open(
+    socket: Socket,
+    transport: 'ws' | 'wss',
+    certificate: ClientCertificate | undefined,
+    messageBytesMax: number,
+    accept: (channel: Channel) => ChannelHandler,
+  ): void {
+    SocketChannel.open(socket, transport, certificate, (below) => {
+      const channel = new WebSocketChannel(below, messageBytesMax)
+      channel.#handler = accept(channel)
+      return channel
+    })
+  }
+
+  // ---- the owner's side
+
+  get transport(): Transport {
+    return this.#below.transport
+  }
+
+  get remote(): string {
+    return this.#below.remote
+  }
+
+  get certificate(): ClientCertificate | undefined {
+    return this.#below.certificate
+  }
+
+  write(bytes: Buffer): void {
+    if (!this.#isClosing) this.#writeFrame(OPCODE.binary, bytes)
+  }
+
+  queuedBytes(): number {
+    return this.#below.queuedBytes()
+  }
+
+  pause(): void {
+    this.#below.pause()
+  }
+
+  resume(): void {
+    this.#below.resume()
+  }
+
+  end(graceMs: number, reason: CloseReason = 'done'): void {
+    this.#close(closePayload(CLOSE_CODE[reason]), graceMs)
+  }
+
+  /** The close frame goes out before the socket is closed if the system takes it at once. */
+  destroy(reason?: CloseReason): void {
+    if (reason !== undefined && !this.#isClosing) this.#writeFrame(OPCODE.close, closePayload(CLOSE_CODE[reason]))
+    this.#isClosing = true
+    this.#below.destroy()
+  }
+
+  // ---- the socket's side
+
+  onData(chunk: Buffer): void {
+    this.#hasTold = false
+    this.#frames.push(chunk)
+    if (!this.#hasTold && !this.#isClosing) this.#owner.onPart?.(chunk.length)
+  }
+
+  onDrain(): void {
+    this.#owner.onDrain()
+  }
+
+  /** Without a close frame: nothing can be said to a peer that has closed its side of the socket. */
+  onEnd(): void {
+    this.#below.end(CLOSE_MS_MAX)
+  }
+
+  onClose(error: Error | undefined): void {
+    this.#owner.onClose(this.#violation ?? error)
+  }
+
+  // ---- frames
+
+  onPayload(bytes: Buffer): void {
+    this.#hasTold = true
+    if (!this.#isClosing) this.#owner.onData(bytes)
+  }
+
+  onPing(payload: Buffer): void {
+    if (!this.#isClosing && this.queuedBytes() <= PONG_QUEUE_BYTES_MAX) this.#writeFrame(OPCODE.pong, payload)
+  }
+
+  /** Answered with the code that came (5.5.1). */
+  onGoodbye(payload: Buffer): void {
+    this.#close(payload.subarray(0, 2), CLOSE_MS_MAX)
+  }
+
+  onViolation(code: number, sentence: string): void {
+    this.#violation ??= new Error(sentence)
+    this.#close(closePayload(code), CLOSE_MS_MAX)
+  }
+
+  get #owner(): ChannelHandler {
+    return must(this.#handler, 'events come after accept has returned')
+  }
+
+  #close(payload: Buffer, graceMs: number): void {
+    if (this.#isClosing) return
+    this.#writeFrame(OPCODE.close, payload)
+    this.#isClosing = true
+    this.#below.end(graceMs)
+  }
+
+  #writeFrame(opcode: number, payload: Buffer): void {
+    const parts = frameOf(opcode, payload)
+    if (payload.length <= COPIED_BYTES_MAX) this.#below.write(Buffer.concat(parts))
+    else for (const part of parts) this.#below.write(part)
+  }
+}

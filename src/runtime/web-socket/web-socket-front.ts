@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// The HTTP side of a WebSocket listener: takes sockets, and makes channels of those that ask for an upgrade as they should.
+import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import type { Logger } from '#base/port/logger'
+import type { Channel, ChannelHandler, ClientCertificate, WebSocketOptions } from '#base/port/network'
+import { Complaint } from '../complaint.ts'
+import { destroySocket, HANDSHAKE_MS_MAX, remoteOf } from '../socket/socket.ts'
+import { WebSocketChannel } from './web-socket-channel.ts'
+import { acceptanceOf, pathOf, pathRefusal, type Refusal, refusalOf, UNAVAILABLE, UPGRADE_REQUIRED } from './web-socket-request.ts'
+
+const COMPLAINT_MS_MIN = 60_000
+/** What is told of an origin, or a path. */
+const TOLD_LENGTH_MAX = 200
+
+export interface WebSocketFrontOptions {
+  readonly transport: 'ws' | 'wss'
+  readonly webSocket: WebSocketOptions
+}
+
+/** What is known of a socket until its upgrade. */
+interface Attempt {
+  readonly certificate: ClientCertificate | undefined
+  readonly accept: (channel: Channel) => ChannelHandler
+  readonly timer: NodeJS.Timeout
+}
+
+const ATTEMPT = Symbol('attempt')
+
+interface AttemptingSocket extends Socket {
+  [ATTEMPT]?: Attempt | undefined
+}
+
+export class WebSocketFront {
+  readonly #options: WebSocketFrontOptions
+  /** By the reason: one must not keep another from being told. */
+  readonly #refusals = new Map<string, Complaint>()
+  readonly #logger: Logger
+  /** Never listens: it is given sockets, and parses the requests on them. */
+  readonly #http: Server
+  #isStopped = false
+
+  constructor(options: WebSocketFrontOptions, logger: Logger) {
+    this.#options = options
+    this.#logger = logger
+    this.#http = createServer((request, response) => this.#answerPlain(request, response))
+    this.#http.on('upgrade', (request, socket: Duplex, head) => this.#upgrade(request, socket as Socket, head))
+    // Answering what is no HTTP would only tell a scanner more.
+    this.#http.on('clientError', (_error, socket) => socket.destroy())
+  }
+
+  /** Waits for the upgrade, for a while, and tells `accept` of it. */
+  take(socket: Socket, certificate: ClientCertificate | undefined, accept: (channel: Channel) => ChannelHandler): void {
+    const timer = setTimeout(destroySocket, HANDSHAKE_MS_MAX, socket)
+    ;(socket as AttemptingSocket)[ATTEMPT] = { certificate, accept, timer }
+    socket.on('error', destroyQuietly)
+    socket.on('close', giveUp)
+    this.#http.emit('connection', socket)
+  }
+
+  /** Refuses upgrades from now on. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** A request that asks for no upgrade. */
+  #answerPlain(request: IncomingMessage, response: ServerResponse): void {
+    const refusal = pathRefusal(request, this.#options.webSocket.path) ?? UPGRADE_REQUIRED
+    response.writeHead(refusal.status, headersOf(refusal))
+    response.end(refusal.reason)
+  }
+
+  #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
+    const refusal = this.#isStopped ? UNAVAILABLE : refusalOf(request, this.#options.webSocket)
+    if (refusal !== undefined) {
+      const { status, reason } = refusal
+      this.#tellRefused(refusal, request, socket)
+      // The timer of the attempt goes on: it ends a peer that does not close its side.
+      socket.end(formatHead(status, headersOf(refusal)) + reason)
+      socket.resume()
+      return
+    }
+    this.#open(request, socket, head)
+  }
+
+  #tellRefused({ status, reason }: Refusal, request: IncomingMessage, socket: Socket): void {
+    let complaint = this.#refusals.get(reason)
+    if (complaint === undefined) {
+      complaint = new Complaint(this.#logger, 'warn', 'refused a WebSocket', COMPLAINT_MS_MIN)
+      this.#refusals.set(reason, complaint)
+    }
+    const [origin, path] = [request.headers.origin?.slice(0, TOLD_LENGTH_MAX), pathOf(request).slice(0, TOLD_LENGTH_MAX)]
+    complaint.say({ remote: remoteOf(socket), status, reason, origin, path })
+  }
+
+  #open(request: IncomingMessage, socket: AttemptingSocket, head: Buffer): void {
+    const attempt = socket[ATTEMPT]
+    if (attempt === undefined) return
+    clearTimeout(attempt.timer)
+    socket[ATTEMPT] = undefined
+    socket.off('close', giveUp)
+    socket.off('error', destroyQuietly)
+    socket.write(formatHead(101, acceptanceOf(request)))
+    // What came right behind the request.
+    if (head.length > 0) socket.unshift(head)
+    const { transport, webSocket } = this.#options
+    WebSocketChannel.open(socket, transport, attempt.certificate, webSocket.messageBytesMax, attempt.accept)
+  }
+}
+
+/** The reason is the body: whoever tries with a browser reads it. */
+const headersOf = ({ headers, reason }: Refusal): Readonly<Record<string, string>> => ({
+  Connection: 'close',
+  'Content-Type': 'text/plain',
+  'Content-Length': String(reason.length),
+  ...headers,
+})
+
+function formatHead(status: number, headers: Readonly<Record<string, string>>): string {
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+  return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`
+}
+
+/** Before the upgrade nobody is told of errors. 'close' follows. */
+function destroyQuietly(this: Socket): void {
+  this.destroy()
+}
+
+function giveUp(this: AttemptingSocket): void {
+  clearTimeout(this[ATTEMPT]?.timer)
+}

@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: Apache-2.0
+// Disks that are full, that fail a sync, or lose what was not synced. A node waits for room (RELIABILITY R49); a failed sync ends the process at once, which says why (R48). Nothing is acknowledged that is
+// not stored, and all that was is there.
+import assert from 'node:assert/strict'
+import { mkdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { FaultySync, SmallDisk } from '../fault-disk.ts'
+import { fetchText } from '../process-figures.ts'
+import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
+import { RawClient } from '../raw-client.ts'
+import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+
+const lastLine = ({ stderr }: ServerProcess): string => stderr.trimEnd().split('\n').at(-1) ?? ''
+
+/** The publishers send again what they owe, and the reader finds every message. */
+async function assertNothingLost(server: ServerProcess, publishers: readonly Publisher[]): Promise<void> {
+  for (const publisher of publishers) await publisher.finish(server.port)
+  const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)
+  assertDelivery(publishers, await readAll(server.port, 'reader', distinctReached(sent)), { qos: 1 })
+}
+
+const countAcknowledged = (publishers: readonly Publisher[]): number =>
+  publishers.reduce((sum, { acknowledged }) => sum + acknowledged.size, 0)
+
+const DISK_MIB = 160
+
+async function connected(server: ServerProcess, payloadBytes: number): Promise<readonly Publisher[]> {
+  const publishers = ['p0', 'p1'].map((name) => new Publisher(name, { qos: 1, payloadBytes, window: 100 }))
+  for (const publisher of publishers) await publisher.connect(server.port)
+  return publishers
+}
+
+/** Each publisher gets so many more acknowledgements. */
+const untilMore = async (publishers: readonly Publisher[], count: number): Promise<void> => {
+  await Promise.all(publishers.map((publisher) => publisher.untilAcknowledged(publisher.acknowledged.size + count)))
+}
+
+for (const { storage, model } of [
+  { storage: 'segment', model: 'shared' },
+  { storage: 'segment', model: 'independent' },
+  { storage: 'rocksdb', model: 'shared' },
+  { storage: 'rocksdb', model: 'independent' },
+]) {
+  const settings = [`engine.default_storage=${storage}`, `engine.default_model=${model}`]
+
+  test(`R49 somebody else fills the disk under messages of type ${storage}, model ${model}: they wait, go on as soon as there is room, and nothing acknowledged is lost`, {
+    timeout: 60_000,
+  }, async (context) => {
+    const disk = SmallDisk.mount(context, DISK_MIB)
+    if (disk === undefined) return context.skip('mounting a file system takes root')
+    const options = { directory: join(disk.directory, 'data'), settings, context }
+    let server = await ServerProcess.start(options)
+    await subscribeAndLeave(server.port, 'reader', 1)
+    const publishers = await connected(server, 1_000)
+    // RocksDB does not go on after a write that found no room. A disk that somebody fills within moments may meet it so: the node ends, and goes on at its next start.
+    let ends = 0
+    const startAgain = async (): Promise<void> => {
+      ends++
+      const code = await server.exited
+      // A store that does not close in time is not waited for.
+      assert.ok([1, 'SIGKILL'].includes(code), `the node ended with ${code}`)
+      assert.match(lastLine(server), /the disk is full/)
+      disk.clear()
+      server = await ServerProcess.start(options)
+      for (const publisher of publishers) await publisher.connect(server.port)
+    }
+    const untilServed = async (): Promise<void> => {
+      const served = untilMore(publishers, 500).then(() => true)
+      if ((await Promise.race([served, server.exited])) === true) return
+      await startAgain()
+      await untilMore(publishers, 500)
+    }
+    for (let round = 1; round <= 2; round++) {
+      await untilServed()
+      try {
+        await holdOut(server, disk)
+        disk.clear()
+      } catch (error) {
+        if ((await Promise.race([server.exited, sleep(10_000)])) === undefined) throw error
+        await startAgain()
+      }
+    }
+    await untilServed()
+    assert.ok(ends <= 2, 'it ends once at most for each time that the disk is full')
+    context.diagnostic(`${countAcknowledged(publishers)} acknowledged`)
+    for (const publisher of publishers) publisher.destroy()
+    await assertNothingLost(server, publishers)
+    assert.equal(await server.stop(), 0)
+  })
+
+  test(`R49 a start on a full disk with messages of type ${storage}, model ${model}, waits, says so and is not ready; it serves when there is room`, {
+    timeout: 60_000,
+  }, async (context) => {
+    const disk = SmallDisk.mount(context, DISK_MIB)
+    if (disk === undefined) return context.skip('mounting a file system takes root')
+    const directory = join(disk.directory, 'data')
+    let server = await ServerProcess.start({ directory, settings, context })
+    await subscribeAndLeave(server.port, 'reader', 1)
+    const publishers = await connected(server, 1_000)
+    await untilMore(publishers, 500)
+    await server.kill()
+    for (const publisher of publishers) await publisher.untilClosed()
+    // As after a first start, which the room of this file was enough for.
+    rmSync(join(directory, 'spare'), { force: true })
+    disk.fill()
+    server = await ServerProcess.spawn({ directory, settings, context })
+    await server.untilWritten('The node starts as soon as there is room')
+    assert.ok(server.stderr.includes(directory), 'the log names the directory')
+    await untilReadyTells(server, /the disk .* is full/, 503)
+    disk.clear()
+    await server.untilReady()
+    await assertNothingLost(server, publishers)
+    assert.equal(await server.stop(), 0)
+  })
+}
+
+test('R49 on a full disk clients that connect are refused with a reason, who is connected stays, and all are served when there is room', {
+  timeout: 60_000,
+}, async (context) => {
+  const disk = SmallDisk.mount(context, DISK_MIB)
+  if (disk === undefined) return context.skip('mounting a file system takes root')
+  const server = await ServerProcess.start({ directory: join(disk.directory, 'data'), context })
+  const { client: early } = await RawClient.connect(server.port, 'early')
+  // Whatever the node gives up of its own is taken too.
+  const filling = setInterval(() => disk.fill(), 50)
+  try {
+    await untilReadyTells(server, /clients cannot connect/)
+    const { connack: old } = await RawClient.connect(server.port, 'late', { protocolVersion: 4 })
+    assert.equal(old.returnCode, 3)
+    const { connack } = await RawClient.connect(server.port, 'late', { protocolVersion: 5 })
+    assert.equal(connack.reasonCode, 0x88)
+    early.send({ cmd: 'pingreq' })
+    await early.next('pingresp')
+  } finally {
+    clearInterval(filling)
+  }
+  disk.clear()
+  while ((await RawClient.connect(server.port, 'late')).connack.returnCode !== 0) {
+    // There is room, and the node is about to see it.
+  }
+  assert.equal(await server.stop(), 0)
+})
+
+/** Somebody else fills the disk, and the node lives on and says so. */
+async function holdOut(server: ServerProcess, disk: SmallDisk): Promise<void> {
+  disk.fill()
+  await untilReadyTells(server, /disk/)
+  // Whatever the node gives up of its own is taken too.
+  disk.fill()
+  await untilReadyTells(server, /the disk is nearly full/)
+  const { status } = await fetchText(server, '/health/live')
+  assert.equal(status, 200)
+}
+
+/** Asks until /health/ready answers so. */
+async function untilReadyTells(server: ServerProcess, words: RegExp, wanted = 200): Promise<void> {
+  for (;;) {
+    const answer = await Promise.race([fetchText(server, '/health/ready').catch(() => undefined), server.exited])
+    if (typeof answer !== 'object') {
+      if (answer !== undefined) assert.fail(`the node ended with ${answer}: ${lastLine(server)}`)
+      continue
+    }
+    if (answer.status === wanted && words.test(answer.text)) return
+  }
+}
+
+function faultySync(context: TestContext): { readonly faulty: FaultySync; readonly directory: string } | undefined {
+  const root = temporaryDirectory(context)
+  const directory = join(root, 'data')
+  mkdirSync(directory)
+  const faulty = FaultySync.build(root)
+  if (faulty === undefined) context.skip('a sync that fails takes Linux and a C compiler')
+  return faulty && { faulty, directory }
+}
+
+for (const { storage, log } of [
+  { storage: 'segment', log: 'segments' },
+  { storage: 'rocksdb', log: 'wal' },
+]) {
+  const settings = [`engine.default_storage=${storage}`]
+
+  test(`R48 a sync of the log of type ${storage} fails: nothing is acknowledged after it, the process ends at once, and nothing acknowledged is lost`, async (context) => {
+    const { faulty, directory } = faultySync(context) ?? {}
+    if (faulty === undefined || directory === undefined) return
+    let server = await ServerProcess.start({ directory, settings, environment: faulty.environment(`/${log}/`), context })
+    await subscribeAndLeave(server.port, 'reader', 1)
+    const publisher = new Publisher('p0', { qos: 1 })
+    await publisher.connect(server.port)
+    await publisher.untilAcknowledged(2_000)
+    const { client: late } = await RawClient.connect(server.port, 'late')
+    faulty.breakDisk()
+    late.send({ cmd: 'publish', topic: 'load/late', payload: 'late:1', qos: 1, dup: false, retain: false, messageId: 1 })
+    assert.deepEqual(await late.untilClosed(), [], 'a message that was sent after the disk had failed is not acknowledged')
+    await assertFailed(server)
+    context.diagnostic(lastLine(server))
+    assert.match(lastLine(server), /^robustmq: fatal: .*(EIO|sync)/i)
+    assert.ok(lastLine(server).includes(join(directory, log)), 'the last line names the file')
+
+    await publisher.untilClosed()
+    server = await ServerProcess.start({ directory, settings, context })
+    await assertNothingLost(server, [publisher])
+    assert.equal(await server.stop(), 0)
+  })
+
+  test(`Q1 a power cut takes what was never synced, again and again: every acknowledged message of type ${storage} is there`, {
+    timeout: 60_000,
+  }, async (context) => {
+    const { faulty, directory } = faultySync(context) ?? {}
+    if (faulty === undefined || directory === undefined) return
+    const environment = faulty.environment('/none/')
+    let server = await ServerProcess.start({ directory, settings, environment, context })
+    await subscribeAndLeave(server.port, 'reader', 1)
+    const publishers = ['p0', 'p1'].map((name) => new Publisher(name, { qos: 1, payloadBytes: 1_000 }))
+    for (let round = 1; round <= 4; round++) {
+      for (const publisher of publishers) await publisher.connect(server.port)
+      for (const publisher of publishers) await publisher.untilAcknowledged(round * 3_000)
+      await server.kill()
+      for (const publisher of publishers) publisher.destroy()
+      const { files, bytesLost } = faulty.cutPower(directory)
+      context.diagnostic(`the cut took ${bytesLost} bytes of ${files} files`)
+      server = await ServerProcess.start({ directory, settings, environment, context })
+    }
+    await assertNothingLost(server, publishers)
+    assert.equal(await server.stop(), 0)
+  })
+}
+
+test('R48 a sync of the store fails while stopping: the process says so and fails, and nothing acknowledged is lost', async (context) => {
+  const { faulty, directory } = faultySync(context) ?? {}
+  if (faulty === undefined || directory === undefined) return
+  let server = await ServerProcess.start({ directory, environment: faulty.environment('/kv/'), context })
+  await subscribeAndLeave(server.port, 'reader', 1)
+  const publisher = new Publisher('p0', { qos: 1 })
+  await publisher.connect(server.port)
+  await publisher.untilAcknowledged(2_000)
+  faulty.breakDisk()
+  assert.equal(await server.stop(), 1)
+  context.diagnostic(lastLine(server))
+  assert.match(server.stderr, /EIO|Input\/output error/i)
+
+  await publisher.untilClosed()
+  server = await ServerProcess.start({ directory, context })
+  await assertNothingLost(server, [publisher])
+  assert.equal(await server.stop(), 0)
+})
+
+test('R48 a sync of a table of the store fails under load: the process ends by itself and names the store, and nothing acknowledged is lost', {
+  timeout: 120_000,
+}, async (context) => {
+  const { faulty, directory } = faultySync(context) ?? {}
+  if (faulty === undefined || directory === undefined) return
+  const environment = faulty.environment('.sst')
+  const settings = ['engine.wal_bytes=16MiB', 'engine.default_storage=rocksdb']
+  let server = await ServerProcess.start({ directory, environment, context, settings })
+  await subscribeAndLeave(server.port, 'reader', 1)
+  faulty.breakDisk()
+  const publisher = new Publisher('p0', { qos: 1, payloadBytes: 60_000 })
+  await publisher.connect(server.port)
+  await assertFailed(server)
+  context.diagnostic(`${publisher.acknowledged.size} acknowledged; ${lastLine(server)}`)
+  // RocksDB tries the flush again for ever and tells nobody: it is the deadline of calls that ends this.
+  assert.match(lastLine(server), /^robustmq: fatal: .*(EIO|Input\/output error|the store in .* has not answered)/i)
+
+  await publisher.untilClosed()
+  server = await ServerProcess.start({ directory, settings, context })
+  await assertNothingLost(server, [publisher])
+  assert.equal(await server.stop(), 0)
+})
+
+/** Exit code 1; killed by itself where the store hangs, whose threads an exit would wait for. */
+async function assertFailed(server: ServerProcess): Promise<void> {
+  const end = await server.exited
+  assert.ok(end === 1 || end === 'SIGKILL', `the process ended with ${end}`)
+}

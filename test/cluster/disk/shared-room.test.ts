@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// More engines than replicas: each has its part of the messages on its disk, and all of them serve every message.
+import assert from 'node:assert/strict'
+import { readdirSync, statSync } from 'node:fs'
+import { test } from 'node:test'
+import type { GroupPicture } from '../../../src/cli/cluster-look.ts'
+import { MetaCluster } from '../meta-cluster.ts'
+import { done, picture } from '../operator-command.ts'
+import { assertDelivery, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
+
+const ALL_ROLES = 'roles=meta,broker,engine'
+/** Each topic has a log of its own, whose files go when nobody needs them. */
+const OWN_LOGS = ['engine.default_model=independent', 'engine.segment_bytes=1MiB', 'engine.retention.check_interval=1s']
+const TOPICS = 8
+const STEP = 600
+
+test('a fourth engine joins under load and takes its part of the messages; another one is drained and removed, and every node still gives all of them', {
+  timeout: 600_000,
+}, async (context) => {
+  const cluster = await MetaCluster.start(context, { settings: [ALL_ROLES, ...OWN_LOGS] })
+  const portOf = (node: number): number => cluster.process(node).port
+  for (const node of [1, 2, 4]) await subscribeAndLeave(portOf(node === 4 ? 3 : node), `reader ${node}`, 1)
+  const publishers = Array.from({ length: TOPICS }, (_, at) => new Publisher(`p${at}`, { qos: 1, window: 5, payloadBytes: 5_000 }))
+  for (const [at, publisher] of publishers.entries()) await publisher.connect(portOf(1 + (at % 2)))
+  for (const publisher of publishers) await publisher.untilAcknowledged(STEP)
+  const joiner = await cluster.spawnJoiner(4, 1)
+  await done(cluster.ctl('add', '4', cluster.addressOf(4)))
+  await joiner.untilReady()
+  await done(cluster.ctl('promote', '4', '--timeout', '120s'))
+  await until(async () => votesOf(4, await logsOf(cluster)) >= TOPICS / 2, 'node 4 votes in its share of the logs')
+  for (const publisher of publishers) publisher.stopping = true
+  const isShared = (logs: readonly GroupPicture[]): boolean =>
+    logs.length >= TOPICS && logs.every(({ partial, voters }) => partial.length === 1 && voters.length === 3)
+  await until(async () => isShared(await logsOf(cluster)), 'each log is whole on three of four nodes')
+  for (const { group, voters, partial } of await logsOf(cluster))
+    assert.ok(!voters.some((node) => partial.includes(node)), `who votes in ${group} has all of it`)
+  const all = publishers.reduce((sum, { sent }) => sum + sent, 0) * 5_000
+  await until(
+    async () => [1, 2, 3, 4].every((node) => sizeOf(`${cluster.directoryOf(node)}/logs`) < all * 0.95),
+    'no node has all messages',
+  )
+
+  await done(cluster.ctl('drain', '3'))
+  await until(
+    async () => (await logsOf(cluster)).every(({ voters }) => voters.length === 3 && !voters.includes(3)),
+    'others have the votes of node 3',
+  )
+  await done(cluster.ctl('wait'))
+  await done(cluster.ctl('remove', '3'))
+  for (const publisher of publishers) publisher.destroy()
+  for (const publisher of publishers) await publisher.finish(portOf(4))
+  for (const node of [1, 2, 4])
+    assertDelivery(publishers, await readAll(portOf(node), `reader ${node}`, lastReached(publishers)), { qos: 1 })
+})
+
+/** Those of the topics. */
+const logsOf = async (cluster: MetaCluster): Promise<readonly GroupPicture[]> =>
+  (await picture(cluster)).groups.filter(({ votesMax, commit }) => votesMax > 0 && commit > STEP / 10)
+
+const votesOf = (node: number, logs: readonly GroupPicture[]): number => logs.filter(({ voters }) => voters.includes(node)).length
+
+function sizeOf(directory: string): number {
+  let bytes = 0
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }))
+    bytes += statSync(`${directory}/${name}`, { throwIfNoEntry: false })?.size ?? 0
+  return bytes
+}
+
+async function until(isSo: () => Promise<boolean>, what: string): Promise<void> {
+  for (let look = 0; look < 900; look++) {
+    if (await isSo()) return
+    await new Promise((resolve) => setTimeout(resolve, 200))
+  }
+  assert.fail(`not within three minutes: ${what}`)
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// What `npm pack` makes can be installed and run elsewhere, also where npm runs no install scripts.
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { RawClient } from '../raw-client.ts'
+import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
+const MODULES = 'node_modules/robustmq'
+
+test('an installed package has the command, without maps or sources, and serves MQTT and the pages of its admin port', async (context) => {
+  const directory = temporaryDirectory(context)
+  const run = (cwd: string, command: string, ...words: readonly string[]): string =>
+    execFileSync(command, words, { cwd, encoding: 'utf8', stdio: 'pipe' })
+  run(ROOT, 'npm', 'pack', '--pack-destination', directory)
+  const [packed] = readdirSync(directory)
+  run(directory, 'npm', 'install', '--ignore-scripts', '--no-audit', '--no-fund', `./${packed}`)
+  assert.match(run(directory, 'node_modules/.bin/robustmq', '--help'), /^Usage: robustmq/)
+  assert.match(run(directory, 'node_modules/.bin/robustmq', 'pub', '--help'), /^Usage: robustmq pub/)
+  assert.match(run(directory, 'node_modules/.bin/robustmq', '--check', '--config', `${MODULES}/config.toml`), /valid/)
+  const files = readdirSync(join(directory, MODULES, 'dist'), { recursive: true, encoding: 'utf8' })
+  assert.deepEqual(
+    files.filter((name) => /\.(map|ts|json)$/.test(name)),
+    [],
+  )
+
+  const executable = join(directory, MODULES, 'dist/roles/robustmq.cjs')
+  const server = await ServerProcess.start({ directory: join(directory, 'data'), executable, context })
+  const { client } = await RawClient.connect(server.port, 'reader')
+  client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'plant/#', qos: 1 }] })
+  await client.next('suback')
+  client.send({ cmd: 'publish', topic: 'plant/line1', payload: 'hello', qos: 1, messageId: 2, dup: false, retain: false })
+  // The message and its acknowledgement come in either order.
+  client.onPacket = ({ cmd }) => cmd === 'puback'
+  assert.equal((await client.next('publish')).payload.toString(), 'hello')
+  await client.disconnect()
+  for (const page of ['', 'console/console.js', 'api/docs']) {
+    assert.equal((await fetch(`http://127.0.0.1:${server.httpPort}/${page}`)).status, 200, page)
+  }
+  assert.equal(await server.stop(), 0)
+})

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the operator's command refuses to do to a cluster, and what it hands over before it removes.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MetaCluster } from '../meta-cluster.ts'
+import { done, picture, refused } from '../operator-command.ts'
+import { fetchText } from '../process-figures.ts'
+import type { ServerProcess } from '../server-process.ts'
+
+test('what would cost the majority is refused, with what to do instead; leaders are handed over on demand (R34, R37)', async (context) => {
+  const cluster = await MetaCluster.start(context)
+  await done(cluster.ctl('transfer', '2'))
+  const { groups } = await picture(cluster)
+  for (const { leader } of groups) assert.equal(leader, 2)
+  await refused(cluster.ctl('transfer', '7'), /node 7 does not vote in/)
+  await refused(cluster.ctl('transfer', '1', '--group', '9'), /no group 9/)
+  await refused(cluster.ctl('add', '5', cluster.addressOf(1)), /is the address of node 1/)
+  await cluster.process(3).kill()
+  await refused(cluster.ctl('remove', '1'), /would have no majority, since node 3 does not answer/)
+  const table = await done(cluster.ctl('status', '--node', '1'))
+  assert.match(table, /\n3 .* down /)
+  assert.match(table, /! node 3 does not answer/)
+  // A leader that is removed hands over first.
+  await (await cluster.spawn(3)).untilReady()
+  await done(cluster.ctl('remove', '2'))
+  for (const { voters } of (await picture(cluster)).groups) assert.deepEqual(voters, [1, 3])
+  await cluster.client(1).put(Buffer.from('a'), Buffer.from('1'))
+})
+
+test('a command that has the wrong secret, or asks for what cannot be, fails and says why', async (context) => {
+  const cluster = await MetaCluster.start(context, { nodes: 1 })
+  await refused(cluster.ctl('status', '--set', 'cluster.secret=another_secret_than_it_has'), /secret/)
+  const { code, stdout } = await cluster.ctl('remove', '1', '--json')
+  const answer = JSON.parse(stdout) as Record<string, unknown>
+  assert.deepEqual([code, answer['done'], answer['code']], [1, false, 'invalid'])
+  assert.match(String(answer['problem']), /the only voter/)
+})
+
+/** Asks until /health/ready is 503 and says so; the process may end meanwhile. */
+async function untilUnready(server: ServerProcess, words: RegExp): Promise<void> {
+  for (;;) {
+    const answer = await Promise.race([fetchText(server, '/health/ready').catch(() => undefined), server.exited])
+    if (typeof answer === 'object' && answer.status === 503 && words.test(answer.text)) return
+    if (typeof answer === 'number' || typeof answer === 'string')
+      assert.fail(`the node ended with ${answer} before it said so: ${server.stderr}`)
+  }
+}
+
+test('a member that was removed while it was away, or while it ran, says what to do about it and ends (R35)', {
+  timeout: 120_000,
+}, async (context) => {
+  const cluster = await MetaCluster.start(context, { nodes: 4 })
+  await cluster.process(3).kill()
+  await done(cluster.ctl('remove', '3'))
+  const away = await cluster.spawn(3)
+  await untilUnready(away, /node 3 was removed from the cluster/)
+  assert.equal(await away.exited, 1)
+  assert.match(away.stderr, /robustmq: fatal: node 3 was removed from the cluster.*empty data_path, join = true.*ctl cluster add NEW/)
+
+  const running = cluster.process(4)
+  await done(cluster.ctl('remove', '4'))
+  await untilUnready(running, /node 4 was removed from the cluster/)
+  assert.equal(await running.exited, 1)
+  assert.match(running.stderr, /robustmq: fatal: node 4 was removed/)
+  await cluster.client(1).put(Buffer.from('a'), Buffer.from('1'))
+})

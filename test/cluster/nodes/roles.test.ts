@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// Three nodes keep metadata and messages, and others, which have no data, serve the clients.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
+import { type CommandOutcome, MetaCluster } from '../meta-cluster.ts'
+import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
+import { RawClient } from '../raw-client.ts'
+
+const KEEPERS = ['roles=meta,engine']
+/** Messages acknowledged between two events. */
+const STEP = 2_000
+
+for (const qos of [1, 2] as const) {
+  test(`a broker without data is killed and another one added under load at QoS ${qos}: nothing acknowledged is lost`, async (context) => {
+    const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+    const brokers = await Promise.all([cluster.spawnBroker('a'), cluster.spawnBroker('b')])
+    await Promise.all(brokers.map((broker) => broker.untilReady()))
+    const [first, second] = brokers as [(typeof brokers)[0], (typeof brokers)[0]]
+    await subscribeAndLeave(first.port, 'reader', qos)
+    const publishers = [1, 2].map((at) => new Publisher(`p${at}`, { qos, window: 50 }))
+    const [moving, staying] = publishers as [Publisher, Publisher]
+    await moving.connect(first.port)
+    await staying.connect(second.port)
+    await moving.untilAcknowledged(STEP)
+    await first.kill()
+    moving.destroy()
+    const third = await cluster.spawnBroker('c')
+    await third.untilReady()
+    await moving.connect(third.port)
+    await moving.untilAcknowledged(2 * STEP)
+    for (const publisher of publishers) publisher.destroy()
+    await moving.finish(second.port)
+    await staying.finish(third.port)
+    const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)
+    const received = await readAll(third.port, 'reader', qos === 2 ? distinctReached(sent) : lastReached(publishers))
+    assertDelivery(publishers, received, { qos })
+    assert.equal(await second.stop(), 0)
+    assert.equal(await third.stop(), 0)
+    for (const node of cluster.nodes) assert.equal(await cluster.process(node).stop(), 0)
+  })
+}
+
+test('what is older than a broker without data, and than what it keeps in memory, is read from the nodes that keep it', async (context) => {
+  const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+  const first = await cluster.spawnBroker('a')
+  await first.untilReady()
+  await subscribeAndLeave(first.port, 'reader', 1)
+  const publisher = new Publisher('p', { qos: 1, payloadBytes: 20_000 })
+  await publisher.connect(first.port)
+  // More than the newest messages that are kept in memory.
+  await publisher.untilAcknowledged(3_000)
+  publisher.destroy()
+  await publisher.finish(first.port)
+  const second = await cluster.spawnBroker('b')
+  await second.untilReady()
+  const received = await readAll(second.port, 'reader', lastReached([publisher]))
+  assertDelivery([publisher], received, { qos: 1 })
+})
+
+test('the will of a client is published once when its broker, which has no data, is killed', async (context) => {
+  const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+  const [first, second] = await Promise.all([cluster.spawnBroker('a'), cluster.spawnBroker('b')])
+  await Promise.all([first.untilReady(), second.untilReady()])
+  const { client: watcher } = await RawClient.connect(second.port, 'watcher')
+  watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'gone/#', qos: 1 }] })
+  await watcher.next('suback')
+  await RawClient.connect(first.port, 'dying', { will: { topic: 'gone/dying', payload: Buffer.from('x'), qos: 1, retain: false } })
+  await first.kill()
+  const { payload } = await watcher.next('publish')
+  assert.equal(payload.toString(), 'x')
+  assert.deepEqual(
+    (await watcher.drain()).filter(({ cmd }) => cmd === 'publish'),
+    [],
+  )
+})
+
+test('a fourth engine joins under load and gets its share, and another one is drained and removed: nothing acknowledged is lost', async (context) => {
+  const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+  const broker = await cluster.spawnBroker('a')
+  await broker.untilReady()
+  await subscribeAndLeave(broker.port, 'reader', 1)
+  const publishers = [1, 2, 3, 4].map((at) => new Publisher(`p${at}`, { qos: 1, window: 50 }))
+  for (const publisher of publishers) await publisher.connect(broker.port)
+  const fourth = await cluster.spawnJoiner(4, 1, ['roles=engine'])
+  done(await cluster.ctl('add', '4', cluster.addressOf(4)))
+  await fourth.untilReady()
+  const votesOf = async (node: number): Promise<number> => (await logsOf(cluster)).filter(({ voters }) => voters.includes(node)).length
+  await until(async () => (await votesOf(4)) >= LOGS / 2, 'node 4 votes in its share of the logs')
+  for (const { group, voters } of await logsOf(cluster)) assert.equal(voters.length, 3, `log ${group} has three replicas that count`)
+  done(await cluster.ctl('drain', '3'))
+  assert.equal(await votesOf(3), 0)
+  done(await cluster.ctl('wait'))
+  done(await cluster.ctl('remove', '3'))
+  for (const publisher of publishers) publisher.destroy()
+  for (const publisher of publishers) await publisher.finish(broker.port)
+  assertDelivery(publishers, await readAll(broker.port, 'reader', lastReached(publishers)), { qos: 1 })
+})
+
+/** Stripes that are stored. */
+const LOGS = 8
+
+/** As the leaders of the stored stripes say. */
+async function logsOf(cluster: MetaCluster): Promise<readonly MetaGroupStatus[]> {
+  const all = await Promise.all(cluster.nodes.map((node) => cluster.status(node).catch(() => [])))
+  return all.flat().filter(({ votesMax, role }) => votesMax > 0 && role === 'leader')
+}
+
+function done({ code, stderr }: CommandOutcome): void {
+  assert.equal(code, 0, stderr)
+}
+
+async function until(isSo: () => Promise<boolean>, what: string): Promise<void> {
+  for (let look = 0; look < 600; look++) {
+    if (await isSo()) return
+    await new Promise((resolve) => setTimeout(resolve, 200))
+  }
+  assert.fail(`not within two minutes: ${what}`)
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+// Schemas and settings of topics that are made on one node hold on all, for clients and payloads that others have written.
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import avsc from 'avsc'
+import { connectAsync, type MqttClient } from 'mqtt'
+import protobuf from 'protobufjs'
+import { MetaCluster } from '../meta-cluster.ts'
+
+const PASSWORD = 'password-of-the-operator'
+const withoutMosquitto = spawnSync('mosquitto_pub', ['--version']).error !== undefined && 'there is no mosquitto_pub command here'
+
+const AVRO = { type: 'record', name: 'Reading', fields: [{ name: 'temp', type: 'double' }] }
+const PROTO = 'syntax = "proto3"; message Reading { double temp = 1; string unit = 2; }'
+const SCHEMAS = {
+  json: '{"type": "object", "required": ["temp"], "properties": {"temp": {"type": "number"}}}',
+  avro: JSON.stringify(AVRO),
+  protobuf: PROTO,
+} as const
+
+const reading = protobuf.parse(PROTO).root.lookupType('Reading')
+const VALUE = { temp: 21.5 }
+const PAYLOADS = {
+  json: Buffer.from(JSON.stringify(VALUE)),
+  avro: avsc.Type.forSchema(AVRO).toBuffer(VALUE),
+  protobuf: Buffer.from(reading.encode(reading.create(VALUE)).finish()),
+} as const
+const MISFIT = Buffer.from('21.5 degrees')
+
+/** By the API of one node. */
+async function apiOf(port: number): Promise<(method: string, path: string, body: unknown) => Promise<void>> {
+  const ask = async (method: string, path: string, body: unknown, token?: string): Promise<string> => {
+    const headers = { 'content-type': 'application/json', ...(token !== undefined && { authorization: `Bearer ${token}` }) }
+    const response = await fetch(`http://127.0.0.1:${port}/api/v1${path}`, { method, headers, body: JSON.stringify(body) })
+    const text = await response.text()
+    assert.ok(response.ok, `${method} ${path}: ${text}`)
+    return text
+  }
+  const { token } = JSON.parse(await ask('POST', '/login', { username: 'admin', password: PASSWORD })) as { readonly token: string }
+  return async (method, path, body) => void (await ask(method, path, body, token))
+}
+
+const isTaken = (client: MqttClient, topic: string, payload: Buffer): Promise<boolean> =>
+  client.publishAsync(topic, payload, { qos: 1 }).then(
+    () => true,
+    () => false,
+  )
+
+test('a schema holds on every node, for MQTT.js and mosquitto_pub', { skip: withoutMosquitto }, async (context) => {
+  const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine', `admin.password=${PASSWORD}`] })
+  const change = await apiOf(cluster.process(2).httpPort)
+  for (const [type, schema] of Object.entries(SCHEMAS)) {
+    await change('POST', `/schemas/${type}`, { type, schema })
+    await change('PUT', `/topic-settings/${type}`, { settings: { filter: `${type}/#`, schema: type } })
+  }
+  const received: string[] = []
+  const watcher = await connectAsync(`mqtt://127.0.0.1:${cluster.process(1).port}`, { protocolVersion: 5 })
+  context.after(() => void watcher.end(true))
+  watcher.on('message', (topic, payload) => received.push(`${topic} ${payload.toString('hex')}`))
+  await watcher.subscribeAsync('#', { qos: 1 })
+  const expected: string[] = []
+  for (const node of [1, 2, 3]) {
+    const { port } = cluster.process(node)
+    const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5 })
+    context.after(() => void client.end(true))
+    for (const [type, payload] of Object.entries(PAYLOADS)) {
+      while (await isTaken(client, `${type}/probe`, MISFIT)) await pause(20)
+      assert.equal(await isTaken(client, `${type}/${node}`, payload), true, `${type} on node ${node}`)
+      expected.push(`${type}/${node} ${payload.toString('hex')}`)
+    }
+    for (const text of ['{"temp": 1}', '{"temp": "warm"}'])
+      assert.equal(spawnSync('mosquitto_pub', ['-p', String(port), '-t', `json/m${node}`, '-q', '1', '-m', text]).status, 0)
+    expected.push(`json/m${node} ${Buffer.from('{"temp": 1}').toString('hex')}`)
+  }
+  await watcher.publishAsync('end', 'end', { qos: 1 })
+  while (received.filter((line) => !/^\w+\/probe /.test(line)).length < expected.length + 1) await pause(20)
+  const stored = received.filter((line) => !/^(end|\w+\/probe) /.test(line))
+  assert.deepEqual(stored.sort(), expected.sort())
+})

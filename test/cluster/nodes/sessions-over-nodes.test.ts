@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// Sessions of a cluster of real processes: clients change nodes, nodes are killed and paused, and what comes due comes once.
+import assert from 'node:assert/strict'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import { type ConnectOptions, RawClient } from '../raw-client.ts'
+import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+
+const NODES = [1, 2, 3]
+const LASTING: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
+
+const withWill = (topic: string, willDelayInterval = 0): ConnectOptions => ({
+  ...LASTING,
+  will: { topic, payload: Buffer.from('will'), qos: 1, retain: false, properties: { willDelayInterval } },
+})
+
+async function startCluster(context: TestLife): Promise<readonly ServerProcess[]> {
+  const directory = temporaryDirectory(context)
+  const grpc = [await freePort(), await freePort(), await freePort()]
+  const addresses = `meta_addrs={${NODES.map((node, at) => `${node}=127.0.0.1:${grpc[at]}`).join(',')}}`
+  const starting = NODES.map((node, at) => {
+    const own = join(directory, `node${node}`)
+    mkdirSync(own)
+    const settings = [`node_id=${node}`, `grpc_port=${grpc[at]}`, addresses, 'cluster.secret=a_secret_of_this_test']
+    return ServerProcess.start({ directory: own, settings, context })
+  })
+  return Promise.all(starting)
+}
+
+/** Sees every message of the cluster, and counts them by topic. */
+async function watch(port: number): Promise<ReadonlyMap<string, number>> {
+  const seen = new Map<string, number>()
+  const { client } = await RawClient.connect(port, `watcher at ${port}`)
+  client.onPacket = (packet) => {
+    if (packet.cmd === 'publish') seen.set(packet.topic, (seen.get(packet.topic) ?? 0) + 1)
+    return packet.cmd === 'publish'
+  }
+  client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })
+  await client.next('suback')
+  return seen
+}
+
+async function until(holds: () => boolean, what: string): Promise<void> {
+  for (let left = 600; !holds(); left--) {
+    assert.ok(left > 0, `still not so: ${what}`)
+    await pause(100)
+  }
+}
+
+test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions go on, and each will and delayed message comes once', async (context) => {
+  const [first, second, third] = (await startCluster(context)) as [ServerProcess, ServerProcess, ServerProcess]
+  const seen = await watch(first.port)
+
+  const { client: before } = await RawClient.connect(first.port, 'moving', withWill('will/moved'))
+  const { connack } = await RawClient.connect(second.port, 'moving', LASTING)
+  assert.equal(connack.sessionPresent, true)
+  const farewell = await before.next('disconnect')
+  assert.equal(farewell.reasonCode, 0x8e)
+  await until(() => seen.has('will/moved'), 'the will of the earlier connection is published')
+
+  const { client: sleeper } = await RawClient.connect(third.port, 'of the paused node', withWill('will/paused'))
+  process.kill(third.pid, 'SIGSTOP')
+  await until(() => seen.has('will/paused'), 'the sessions of a silent node are closed')
+  process.kill(third.pid, 'SIGCONT')
+  await until(() => sleeper.closed, 'a node that was taken for dead closes its connections')
+  // It takes clients again as soon as it has begun another life.
+  let again = await RawClient.connect(third.port, 'of the paused node', LASTING)
+  while (again.connack.reasonCode === 0x88) again = await RawClient.connect(third.port, 'of the paused node', LASTING)
+  assert.deepEqual([again.connack.reasonCode, again.connack.sessionPresent], [0, true])
+
+  await RawClient.connect(third.port, 'of the killed node', withWill('will/killed'))
+  await RawClient.connect(third.port, 'away in time', withWill('will/delayed', 60))
+  const { client: publisher } = await RawClient.connect(third.port, 'publisher')
+  publisher.send({ cmd: 'publish', topic: '$delayed/3/later', payload: 'x', qos: 1, dup: false, retain: false, messageId: 1 })
+  await publisher.next('puback')
+  await third.kill()
+  const moved = await RawClient.connect(second.port, 'away in time', LASTING)
+  assert.equal(moved.connack.sessionPresent, true)
+  await until(() => seen.has('will/killed') && seen.has('later'), 'what the killed node owed is published by the others')
+  await pause(1_000)
+  const once = ['later', 'will/killed', 'will/moved', 'will/paused']
+  assert.deepEqual(
+    [...seen].sort(),
+    once.map((topic) => [topic, 1]),
+  )
+})
+
+test('without a majority clients stay, messages of QoS 0 flow, and new clients are refused in the words of their version', async (context) => {
+  const [first, second, third] = (await startCluster(context)) as [ServerProcess, ServerProcess, ServerProcess]
+  const seen = await watch(first.port)
+  const { client } = await RawClient.connect(first.port, 'staying')
+  await Promise.all([second.kill(), third.kill()])
+  await first.untilWritten('this node does not reach the metadata')
+  const refused = [await RawClient.connect(first.port, 'late'), await RawClient.connect(first.port, 'late', { protocolVersion: 5 })]
+  assert.deepEqual([refused[0]?.connack.returnCode, refused[1]?.connack.reasonCode], [3, 0x88])
+  client.send({ cmd: 'publish', topic: 'passing', payload: 'x', qos: 0, dup: false, retain: false })
+  await until(() => seen.has('passing'), 'a message of QoS 0 arrives')
+  assert.equal(client.closed, false)
+})

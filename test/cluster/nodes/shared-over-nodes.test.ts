@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+// One shared group with members on three nodes, that are clients of their own kinds: each message comes to one of them, also when the node dies that hands out.
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import mqtt, { type MqttClient } from 'mqtt'
+import { MetaCluster } from '../meta-cluster.ts'
+import type { TestLife } from '../server-process.ts'
+
+const MESSAGES = 5_000
+/** Messages that are published at the same time. */
+const TOGETHER = 50
+const PACKET_ID_NOT_FOUND = 0x92
+// Into a pipe mosquitto_sub writes whole blocks, unless stdbuf tells it otherwise.
+const withoutMosquitto = spawnSync('stdbuf', ['-oL', 'mosquitto_sub', '--help']).status === 127 && 'there is no mosquitto_sub command here'
+
+type Qos = 0 | 1 | 2
+
+/** How often each message has come. */
+class Account {
+  readonly #counts = new Map<string, number>()
+
+  readonly note = (payload: string): void => {
+    this.#counts.set(payload, (this.#counts.get(payload) ?? 0) + 1)
+  }
+
+  get size(): number {
+    return this.#counts.size
+  }
+
+  get repeated(): readonly string[] {
+    return [...this.#counts].filter(([, count]) => count > 1).map(([payload]) => payload)
+  }
+
+  /** Resolves when so many different messages have come. */
+  async reaches(count: number): Promise<void> {
+    while (this.size < count) await pause(50)
+  }
+}
+
+/** A client whose session outlives its connection, and which goes to the next node when its own is gone. */
+async function connect(context: TestLife, ports: readonly number[], clientId: string): Promise<MqttClient> {
+  const servers = ports.map((port) => ({ host: '127.0.0.1', port, protocol: 'mqtt' as const }))
+  const client = await mqtt.connectAsync({
+    servers,
+    clientId,
+    protocolVersion: 5,
+    clean: false,
+    reconnectPeriod: 200,
+    // A node that cannot reach the others refuses clients for a while.
+    reconnectOnConnackError: true,
+    resubscribe: false,
+    properties: { sessionExpiryInterval: 600 },
+  })
+  client.on('error', () => undefined)
+  context.after(() => void client.end(true))
+  return client
+}
+
+async function join(context: TestLife, ports: readonly number[], name: string, qos: Qos, account: Account): Promise<void> {
+  const client = await connect(context, ports, `member at ${ports[0]} of ${name}`)
+  client.on('message', (_topic, payload) => account.note(payload.toString()))
+  await client.subscribeAsync(name, { qos })
+}
+
+async function publish(client: MqttClient, topic: string, qos: Qos, from: number, to: number): Promise<void> {
+  let next = from
+  const work = async (): Promise<void> => {
+    while (next < to) {
+      try {
+        await client.publishAsync(topic, String(next++), { qos })
+      } catch (error) {
+        // A release that comes again after a connection was lost: the message is stored.
+        assert.equal((error as { readonly code?: unknown }).code, PACKET_ID_NOT_FOUND)
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: TOGETHER }, work))
+}
+
+async function start(context: TestLife) {
+  const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'] })
+  const ports = cluster.nodes.map((node) => cluster.process(node).port)
+  /** Beginning with that node. */
+  const from = (node: number): readonly number[] => [...ports.slice(node - 1), ...ports.slice(0, node - 1)]
+  return { cluster, from }
+}
+
+test('members on three nodes get each message once, whatever its QoS', async (context) => {
+  const { from } = await start(context)
+  const publisher = await connect(context, from(2), 'publisher')
+  for (const qos of [0, 1, 2] as const) {
+    const account = new Account()
+    for (const node of [1, 2, 3]) await join(context, from(node), `$share/g/qos/${qos}`, qos, account)
+    await publish(publisher, `qos/${qos}`, qos, 0, MESSAGES)
+    await account.reaches(MESSAGES)
+    assert.deepEqual(account.repeated, [])
+  }
+})
+
+for (const qos of [1, 2] as const) {
+  test(`the node that hands out is killed under load at QoS ${qos}: the members go on, and nothing is lost`, async (context) => {
+    const { cluster, from } = await start(context)
+    const account = new Account()
+    // The first one makes the group, and its broker hands out.
+    for (const node of [1, 2, 3]) await join(context, from(node), '$share/g/work', qos, account)
+    const publisher = await connect(context, from(2), 'publisher')
+    const published = publish(publisher, 'work', qos, 0, MESSAGES)
+    await account.reaches(MESSAGES / 2)
+    await cluster.process(1).kill()
+    await published
+    await account.reaches(MESSAGES)
+    context.diagnostic(`${account.repeated.length} of ${MESSAGES} messages came twice`)
+    if (qos === 2) assert.deepEqual(account.repeated, [])
+  })
+}
+
+test('the node that hands out stands still for ten seconds under load: at QoS 2 nothing is lost, and nothing comes twice', async (context) => {
+  const { cluster, from } = await start(context)
+  const account = new Account()
+  for (const node of [1, 2, 3]) await join(context, from(node), '$share/g/work', 2, account)
+  const publisher = await connect(context, from(2), 'publisher')
+  const published = publish(publisher, 'work', 2, 0, MESSAGES)
+  await account.reaches(MESSAGES / 4)
+  const { pid } = cluster.process(1)
+  process.kill(pid, 'SIGSTOP')
+  await pause(10_000)
+  process.kill(pid, 'SIGCONT')
+  await published
+  await account.reaches(MESSAGES)
+  assert.deepEqual(account.repeated, [])
+})
+
+test('mosquitto_sub on each node: messages are shared out between the three', { skip: withoutMosquitto }, async (context) => {
+  const { from } = await start(context)
+  const account = new Account()
+  const counts = [0, 0, 0]
+  const subscribed = [1, 2, 3].map((node, at) => {
+    const words = ['-oL', 'mosquitto_sub', '-p', String(from(node)[0]), '-V', '5', '-q', '1', '-t', '$share/m/jobs/#', '-d']
+    const member = spawn('stdbuf', words, { stdio: ['ignore', 'pipe', 'inherit'] })
+    context.after(() => void member.kill())
+    return new Promise<void>((resolve) => {
+      createInterface({ input: member.stdout }).on('line', (line) => {
+        if (line.startsWith('Subscribed')) resolve()
+        if (!/^\d+$/.test(line)) return
+        account.note(line)
+        counts[at] = (counts[at] ?? 0) + 1
+      })
+    })
+  })
+  await Promise.all(subscribed)
+  await publish(await connect(context, from(3), 'publisher'), 'jobs/1', 1, 0, 300)
+  await account.reaches(300)
+  assert.deepEqual(account.repeated, [])
+  assert.ok(Math.min(...counts) > 50, `all take part: ${counts}`)
+})

@@ -1,0 +1,365 @@
+// SPDX-License-Identifier: Apache-2.0
+// The pages of the admin port in a real browser, on three nodes: every page with real data, what operators do there, and the description of the API.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { after, before, describe, it, type TestContext } from 'node:test'
+import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
+import type { Browser, Page } from 'playwright-core'
+import { ConnectorApi } from '../connector-api.ts'
+import { logIn as fillLogin, launchChromium, openPage } from '../console-browser.ts'
+import { MetaCluster } from '../meta-cluster.ts'
+import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
+
+const PASSWORD = 'correct horse'
+const MARKUP = '<img src=x onerror=alert(1)>'
+
+describe('the pages of the admin port', () => {
+  const ends: (() => Promise<void> | void)[] = []
+  let browser: Browser
+  let cluster: MetaCluster
+  /** Of the first node, whose pages are looked at. */
+  let http: string
+
+  before(async () => {
+    const settings = ['roles=meta,broker,engine', `admin.password=${PASSWORD}`]
+    cluster = await MetaCluster.start({ after: (end) => void ends.push(end) }, { settings })
+    http = `http://127.0.0.1:${cluster.process(1).httpPort}`
+    browser = await launchChromium()
+  })
+  after(async () => {
+    await browser?.close()
+    for (const end of ends.reverse()) await end()
+  })
+
+  const open = (context: TestContext, path: string, origin = http): Promise<Page> => openPage(context, browser, origin + path)
+
+  const logIn = (page: Page, username = 'admin', password = PASSWORD): Promise<void> => fillLogin(page, password, username)
+
+  async function client(context: TestContext, clientId: string, node = 1, options: IClientOptions = {}): Promise<MqttClient> {
+    const url = `mqtt://127.0.0.1:${cluster.process(node).port}`
+    const connected = await connectAsync(url, { clientId, reconnectPeriod: 0, protocolVersion: 5, ...options })
+    context.after(() => connected.endAsync(true))
+    return connected
+  }
+
+  it('lets nobody in with a wrong password, and shows the node to who has the right one', async (context) => {
+    const page = await open(context, '/')
+    await logIn(page, 'admin', 'wrong')
+    await page.getByRole('alert').getByText('Unknown user name, or wrong password').waitFor()
+    await logIn(page)
+    await page.getByRole('heading', { name: 'Overview' }).waitFor()
+    await page.getByText(`mqtt 127.0.0.1:${cluster.process(1).port}`).waitFor()
+    await page.getByText('All 3 nodes ready').waitFor()
+    await page.getByText('meta, broker, engine').waitFor()
+
+    await page.reload()
+    await page.getByRole('heading', { name: 'Overview' }).waitFor()
+    await page.getByRole('button', { name: 'Log out' }).click()
+    await page.getByLabel('Password').waitFor()
+    await page.reload()
+    await page.getByLabel('Password').waitFor()
+  })
+
+  it('shows how many messages go through', async (context) => {
+    const publisher = await client(context, 'publisher')
+    const page = await open(context, '/')
+    await logIn(page)
+    const figure = page.locator('dl.figures div', { hasText: 'Messages in' }).locator('dd')
+    await figure.waitFor()
+    // Until a second look at the counts has come.
+    while (!/[1-9]/.test((await figure.textContent()) ?? '')) await publisher.publishAsync('plant/line1', 'hello', { qos: 1 })
+  })
+
+  it('finds a client whose id is markup, shows it as text, and disconnects it', async (context) => {
+    await client(context, 'meter-7')
+    const victim = await client(context, MARKUP)
+    await victim.subscribeAsync('<b>plant</b>/#')
+    const closed = new Promise((resolve) => victim.once('close', () => resolve(undefined)))
+    const page = await open(context, '/')
+    await logIn(page)
+    await page.getByRole('link', { name: 'Clients', exact: true }).click()
+    await page.getByRole('link', { name: 'meter-7' }).waitFor()
+
+    await page.keyboard.press('/')
+    await page.keyboard.type('<img')
+    await page.getByRole('link', { name: 'meter-7' }).waitFor({ state: 'detached' })
+    await page.getByRole('link', { name: MARKUP }).click()
+    await page.getByRole('heading', { name: MARKUP }).first().waitFor()
+    await page.getByText('<b>plant</b>/#').waitFor()
+    await page.getByRole('button', { name: 'Disconnect' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Disconnect' }).click()
+    await closed
+    await page.getByText('Not connected').waitFor()
+    assert.equal(await page.locator('main img, main b').count(), 0)
+
+    await page.goBack()
+    await page.getByText('No connected client fits').waitFor()
+  })
+
+  it('has no button to disconnect for those who may only look', async (context) => {
+    await client(context, 'meter-8')
+    const token = await login(http)
+    const created = await fetch(`${http}/api/v1/operators`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${token}` },
+      body: JSON.stringify({ username: 'guest', password: PASSWORD, role: 'viewer' }),
+    })
+    assert.equal(created.status, 200)
+    const page = await open(context, '/#/clients/meter-8')
+    await logIn(page, 'guest')
+    await page.getByText('Keep alive').waitFor()
+    assert.equal(await page.getByRole('button', { name: 'Disconnect' }).count(), 0)
+  })
+
+  it('asks for a new login when the old one has ended, and the page goes on as it was', async (context) => {
+    await client(context, 'late')
+    const page = await open(context, '/#/clients')
+    await logIn(page, 'guest')
+    const heading = page.getByRole('heading', { name: 'Clients', level: 1 })
+    await heading.waitFor()
+    const before = await heading.elementHandle()
+    const headers = { authorization: `Bearer ${await login(http)}` }
+    const deleted = await fetch(`${http}/api/v1/operators/guest`, { method: 'DELETE', headers })
+    assert.equal(deleted.status, 204)
+    await page.getByText('The login has ended').waitFor()
+    await page.keyboard.press('Escape')
+    await logIn(page)
+    await page.getByText('role admin').waitFor()
+    assert.equal(await before?.evaluate((element) => element.isConnected), true)
+    await page.getByRole('link', { name: 'late' }).click()
+    await page.getByText('Keep alive').waitFor()
+  })
+
+  it('shows and disconnects a client whose id is two dots, which browsers drop from a path', async (context) => {
+    const dots = await client(context, '..')
+    const closed = new Promise((resolve) => dots.once('close', () => resolve(undefined)))
+    const page = await open(context, '/#/clients')
+    await logIn(page)
+    await page.getByRole('link', { name: '..', exact: true }).click()
+    await page.getByText('Keep alive').waitFor()
+    await page.getByRole('button', { name: 'Disconnect' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Disconnect' }).click()
+    await closed
+    await page.getByText('Not connected').waitFor()
+  })
+
+  it('turns the pages of a long list', async (context) => {
+    for (let at = 10; at < 70; at++) await client(context, `many-${at}`)
+    const page = await open(context, '/#/clients?by=clientId&text=many-')
+    await logIn(page)
+    await page.getByRole('link', { name: 'many-59' }).waitFor()
+    await page.getByRole('link', { name: 'Next' }).click()
+    await page.getByRole('link', { name: 'many-60' }).waitFor()
+    assert.equal(await page.getByRole('link', { name: /^many-/ }).count(), 10)
+    await page.getByRole('link', { name: 'Previous' }).click()
+    await page.getByRole('link', { name: 'many-10' }).waitFor()
+  })
+
+  it('shows the data of three nodes on every page', async (context) => {
+    const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
+    const away = await client(context, 'archive', 2, lasting)
+    await away.subscribeAsync('plant/#', { qos: 1 })
+    await away.endAsync()
+    const worker = await client(context, 'worker', 3)
+    await worker.subscribeAsync('$share/workers/jobs/#', { qos: 1 })
+    await worker.publishAsync('plant/line1', '{"watts": 230}', { qos: 1, retain: true })
+    await worker.publishAsync('$delayed/3600/plant/shift', 'over', { qos: 1 })
+    const page = await open(context, '/')
+    await logIn(page)
+    // By the name of the section: what must be there.
+    for (const [section, text] of [
+      ['Sessions', 'archive'],
+      ['Subscriptions', 'plant/#'],
+      ['Shared groups', 'workers'],
+      ['Topics', 'plant/line1'],
+      ['Retained', '{"watts": 230}'],
+      ['Delayed', 'plant/shift'],
+      ['Configuration', 'http_port'],
+      ['Access', 'There are no users'],
+      ['MQTT client', 'mqtt.ws_port = 8083'],
+      ['Cluster', 'have a leader'],
+    ] as const) {
+      await page.getByRole('navigation', { name: 'Sections' }).getByRole('link', { name: section, exact: true }).click()
+      await page.getByRole('main').getByText(text).first().waitFor()
+    }
+    assert.equal(await page.getByRole('list', { name: 'Nodes' }).getByText('Ready').count(), 3)
+
+    await page.getByRole('link', { name: 'Events', exact: true }).click()
+    await page.getByText('Follows').waitFor()
+    const late = client(context, 'comes-late', 3)
+    await page.getByRole('link', { name: 'comes-late' }).first().waitFor()
+    await (await late).publishAsync('x', 'y')
+  })
+
+  it('makes a connector, shows what a message would become, and what it has carried', async (context) => {
+    const page = await open(context, '/#/connectors')
+    await logIn(page)
+    await page.getByRole('button', { name: 'Add a connector' }).click()
+    const dialog = page.getByRole('dialog')
+    await dialog.getByLabel('Type', { exact: true }).selectOption('file')
+    await dialog.getByLabel('Name', { exact: true }).fill('notes')
+    await dialog.getByLabel('Topics').fill('notes/#')
+    await dialog.getByLabel('file', { exact: true }).fill('../notes')
+    await dialog.getByRole('button', { name: 'Add', exact: true }).click()
+    await dialog.getByRole('alert').getByText('file:').waitFor()
+    await dialog.getByLabel('file', { exact: true }).fill('notes.jsonl')
+    await dialog.getByText('Try it with a message').click()
+    await dialog.getByLabel('Its topic').fill('notes/a')
+    await dialog.getByRole('button', { name: 'Show what is sent' }).click()
+    await dialog.getByText('"topic": "notes/a"').waitFor()
+    await dialog.getByRole('button', { name: 'Add', exact: true }).click()
+    const row = page.getByRole('row', { name: 'notes' })
+    await row.getByText('running').waitFor()
+    const writer = await client(context, 'writer', 2)
+    await writer.publishAsync('notes/a', 'kept', { qos: 1 })
+    await row.getByRole('cell', { name: '1', exact: true }).waitFor()
+    await row.getByRole('button', { name: 'Delete' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
+    await page.getByText('no connector carries them').waitFor()
+  })
+
+  it('shows what the target of a connector has refused, and sends it again', async (context) => {
+    let isClosed = true
+    const service = createServer((_, response) => response.writeHead(isClosed ? 422 : 200).end('not today')).listen(0, '127.0.0.1')
+    context.after(() => void service.close())
+    await once(service, 'listening')
+    const api = await ConnectorApi.login(cluster.process(1).httpPort, PASSWORD)
+    const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}`
+    await api.set('hook', { type: 'http', filter: 'hook/#', url })
+    await (await client(context, 'hook-writer')).publishAsync('hook/a', 'open up', { qos: 1 })
+    const page = await open(context, '/#/connectors')
+    await logIn(page)
+    await page.getByRole('row', { name: 'hook' }).getByRole('link', { name: '1' }).click()
+    const row = page.getByRole('row', { name: 'hook/a' })
+    await row.getByText('422 not today').waitFor()
+    await row.getByText('open up').waitFor()
+    isClosed = false
+    await row.getByRole('button', { name: 'Send again' }).click()
+    await page.getByText('The target has taken everything').waitFor()
+    await api.remove('hook')
+  })
+
+  it('publishes a message, and finds it among those of the topic', async (context) => {
+    const page = await open(context, '/#/topics/hall%2Flamp')
+    await logIn(page)
+    await page.getByText('No message of this topic is stored').waitFor()
+    await page.getByRole('button', { name: 'Publish' }).click()
+    await page.getByLabel('Payload', { exact: true }).fill('{"on": true}')
+    await page.getByRole('dialog').getByRole('button', { name: 'Publish' }).click()
+    await page.getByText('The message is published').waitFor()
+    await page.getByLabel('Payloads').selectOption('hex')
+    await page.getByRole('button', { name: '7b226f6e22' }).click()
+    await page.getByText('7b 22 6f 6e 22 3a 20 74 72 75 65 7d').waitFor()
+    await page.getByLabel('Begin').selectOption('earliest')
+    await page.getByRole('button', { name: '7b226f6e22' }).waitFor()
+  })
+
+  it('says why a client gets no messages of a topic, from whatever node', async (context) => {
+    const narrow = await client(context, 'narrow', 2)
+    await narrow.subscribeAsync('Hall/door')
+    await narrow.publishAsync('hall/door', 'open', { qos: 1 })
+    const page = await open(context, '/#/diagnosis')
+    await logIn(page)
+    await page.getByLabel('Client id').fill('narrow')
+    await page.getByLabel('Topic').fill('hall/door')
+    await page.keyboard.press('Enter')
+    await page.getByText('This keeps the messages away').waitFor()
+    await page.getByText("subscribed to 'Hall/door', which does not match the topic: it differs in upper and lower case").waitFor()
+  })
+
+  it('creates a user and a rule, which bind at every node', async (context) => {
+    const page = await open(context, '/#/access')
+    await logIn(page)
+    await page.getByRole('button', { name: 'Create user' }).click()
+    await page.getByLabel('User name', { exact: true }).fill('meter-7')
+    await page.getByLabel('Password', { exact: true }).fill(PASSWORD)
+    await page.getByRole('button', { name: 'Create', exact: true }).click()
+    await page.getByText('meter-7 is created').waitFor()
+    await page.getByRole('link', { name: 'Rules' }).click()
+    await page.getByRole('button', { name: 'Set a rule' }).click()
+    await page.getByLabel('Name', { exact: true }).fill('no-secrets')
+    await page.getByLabel('It', { exact: true }).selectOption('deny')
+    await page.getByLabel('Topics').fill('secret/#')
+    await page.getByLabel('Only these users').fill('meter-7')
+    await page.getByRole('button', { name: 'Set', exact: true }).click()
+    await page.getByText('Rule no-secrets is in force').waitFor()
+
+    const meter = await client(context, 'meter', 2, { username: 'meter-7', password: PASSWORD })
+    await assert.rejects(meter.subscribeAsync('secret/a', { qos: 1 }))
+    await meter.subscribeAsync('open/a', { qos: 1 })
+  })
+
+  it('makes an operator and an API key for admins, and lets others change their password only', async (context) => {
+    const page = await open(context, '/#/operators')
+    await logIn(page)
+    await page.getByRole('button', { name: 'Create operator' }).click()
+    await page.getByLabel('User name', { exact: true }).fill('ann')
+    await page.getByLabel('Password', { exact: true }).fill(PASSWORD)
+    await page.getByLabel('Role', { exact: true }).selectOption('operator')
+    await page.getByRole('button', { name: 'Create', exact: true }).click()
+    await page.getByText('ann may log in').waitFor()
+
+    await page.getByRole('link', { name: 'API keys' }).click()
+    await page.getByRole('button', { name: 'Create key' }).click()
+    await page.getByLabel('Name', { exact: true }).fill('grafana')
+    await page.getByRole('button', { name: 'Create', exact: true }).click()
+    const [name, value] = ((await page.getByText('Authorization: ').textContent()) ?? '').split(': ')
+    const statusOfKey = async () => (await fetch(`${http}/api/v1/me`, { headers: { [name ?? '']: value ?? '' } })).status
+    assert.equal(await statusOfKey(), 200)
+    await page.getByRole('button', { name: 'Delete' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
+    await page.getByText('No program has a key').waitFor()
+    assert.equal(await statusOfKey(), 401)
+
+    await page.getByRole('button', { name: 'Log out' }).click()
+    await logIn(page, 'ann')
+    await page.getByText('shown to the role admin only').waitFor()
+    assert.equal(await page.getByRole('button', { name: 'Create' }).count(), 0)
+    await page.getByRole('button', { name: 'Change my password' }).click()
+    await page.getByLabel('Old password').fill(PASSWORD)
+    await page.getByLabel('New password').fill('another password')
+    await page.getByRole('button', { name: 'Change', exact: true }).click()
+    await page.getByText('The login has ended').waitFor()
+  })
+
+  it('speaks MQTT to the node that serves it, past the content policy of no page', async (context) => {
+    const server = await ServerProcess.start({
+      directory: temporaryDirectory(context),
+      settings: [`admin.password=${PASSWORD}`, `mqtt.ws_port=${await freePort()}`],
+      context,
+    })
+    const page = await open(context, '/#/mqtt-client', `http://127.0.0.1:${server.httpPort}`)
+    await logIn(page)
+    await page.getByRole('button', { name: 'Connect' }).click()
+    await page.getByLabel('Topic filter').fill('hall/#')
+    await page.getByRole('button', { name: 'Subscribe', exact: true }).click()
+    await page.getByRole('button', { name: 'Unsubscribe' }).waitFor()
+    await page.getByLabel('Topic', { exact: true }).fill('hall/lamp')
+    await page.getByLabel('Payload').fill('<b>on</b>')
+    await page.getByRole('button', { name: 'Publish' }).click()
+    await page.getByRole('list', { name: 'Received messages' }).getByText('<b>on</b>').waitFor()
+  })
+
+  it('describes every route of the API, with a call for curl and one for the shell', async (context) => {
+    const page = await open(context, '/api/docs')
+    await page.getByRole('heading', { name: 'Admin API' }).waitFor()
+    const { paths } = (await (await fetch(`${http}/api/openapi.json`)).json()) as { paths: Record<string, object> }
+    const count = Object.values(paths).flatMap((operations) => Object.keys(operations)).length
+    assert.equal(await page.locator('details').count(), count)
+
+    await page.getByLabel('Search routes').fill('disconnect a client')
+    assert.equal(await page.locator('details').count(), 1)
+    await page.getByText('Disconnect a client').click()
+    await page.getByText(`curl -X DELETE '${http}/api/v1/clients/CLIENT-ID'`).waitFor()
+    await page.getByText('robustmq ctl clients disconnect CLIENT-ID').waitFor()
+    await page.getByRole('row', { name: '404' }).waitFor()
+  })
+})
+
+async function login(http: string): Promise<string> {
+  const body = JSON.stringify({ username: 'admin', password: PASSWORD })
+  const response = await fetch(`${http}/api/v1/login`, { method: 'POST', body })
+  return ((await response.json()) as { readonly token: string }).token
+}

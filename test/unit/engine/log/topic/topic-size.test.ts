@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { engineRoutes } from '#engine'
+import { NodeClock } from '#runtime'
+import { AllNodes } from '#server'
+import { isRecordKey } from '../../../../../src/engine/log/store/key-layout.ts'
+import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
+
+const NOBODY = { name: '', role: 'viewer', address: '' } as const
+
+/** What the admin API says of a topic. */
+async function stored(node: EngineNode, topic: string) {
+  const routes = engineRoutes(new AllNodes(1, new NodeClock()), node.engine.topics, node.engine)
+  const route = routes.find(({ method, path }) => method === 'get' && path === '/topics/{topic}')
+  const reply = await route?.answer({ params: { topic }, query: {}, body: undefined, caller: NOBODY })
+  const { data } = reply as {
+    readonly data: readonly { readonly stored: { readonly messages: number; readonly bytes: number; readonly isMore: boolean } }[]
+  }
+  assert.equal(data.length, 1)
+  return data[0]?.stored
+}
+
+for (const { storage, log } of STORED_LOGS) {
+  describe(`what the API says is stored of a topic, type ${storage}`, () => {
+    test('counts what is in the store and what is still on its way there, and nothing that is gone', async () => {
+      const node = await EngineNode.start()
+      const payload = 'x'.repeat(100)
+      for (let round = 0; round < 3; round++) {
+        await node.write(
+          log,
+          ['a', 'b', 'a'].map((topic) => ({ topic, payload })),
+        )
+        if (round < 2) await node.flush()
+      }
+      const size = await stored(node, 'a')
+      assert.deepEqual([size?.messages, size?.isMore], [6, false])
+      assert.ok(size !== undefined && size.bytes >= 600 && size.bytes < 1200, `${size?.bytes} bytes`)
+      await node.flush()
+      assert.equal((await stored(node, 'a'))?.messages, 6)
+      await node.engine.removeTopic(storage, 'a')
+      await assert.rejects(stored(node, 'a'), /no messages of 'a' are stored/)
+      assert.equal((await stored(node, 'b'))?.messages, 3)
+    })
+
+    test('counts what can be read beside damage, and says that there is more', async () => {
+      const node = await EngineNode.start({ tailBytes: 0 })
+      await node.write(log, [{ topic: 'a', payload: 'x' }])
+      await node.flush()
+      const pairs = await node.kv.scan({ gte: Buffer.from('e'), lt: Buffer.from('f') })
+      const runs = pairs.filter(({ key }) => isRecordKey(key))
+      assert.equal(runs.length, 1)
+      for (const { key } of runs) await node.kv.write([{ key, value: Buffer.from('damaged') }], { sync: false })
+      assert.equal((await stored(node, 'a'))?.isMore, true)
+    })
+  })
+}

@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+// Logs of one topic each on a node that is one of several: the catalogue, which other nodes change too, says which there are.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
+import type { RpcClient } from '#contract/client/cluster/rpc'
+import { ReplicaCounts } from '#engine'
+import { batchOf, EngineNode, NotingSink, type SampleRecord, settled } from '../../engine-node.ts'
+import { partitionOf } from '../partition/partition-node.ts'
+
+/** Of a node with one stripe of each type. */
+const FIRST = 3
+
+/** The catalogue of a cluster. */
+class FakeDirectory implements LogDirectory {
+  logs: CataloguedLog[] = []
+  nextId = FIRST
+  knowsPartitions = true
+  failure: PlatformError | undefined
+  follower: LogFollower | undefined
+
+  async enter({ firstId: _, ...log }: LogEntry): Promise<void> {
+    await settled()
+    if (this.failure !== undefined) throw this.failure
+    if (this.logs.some(({ storage, topic }) => storage === log.storage && topic === log.topic)) return
+    const added = { ...log, id: this.nextId++ }
+    this.logs.push(added)
+    this.follower?.added([added])
+  }
+
+  async strike({ id }: CataloguedLog): Promise<void> {
+    this.logs = this.logs.filter((log) => log.id !== id)
+    this.follower?.removed(id)
+  }
+
+  async follow(follower: LogFollower): Promise<LogCatalogue> {
+    this.follower = follower
+    return { logs: [...this.logs], nextId: this.nextId }
+  }
+
+  async upToDate(): Promise<void> {}
+}
+
+const startNode = (
+  directory: FakeDirectory,
+  options: Partial<Parameters<typeof EngineNode.start>[0]> = {},
+  replicas = new ReplicaCounts(3, []),
+): Promise<EngineNode> =>
+  EngineNode.start({
+    ...options,
+    cluster: {
+      node: 1,
+      boot: 1,
+      lives: { areFencedInLogs: () => true, own: () => 1, lastFenced: () => 0, follow: () => undefined },
+      server: { register: () => undefined },
+      client: {} as RpcClient,
+      others: () => [],
+      members: () => ({ voters: [1, 2, 3], learners: [4] }),
+      directory,
+      replicas,
+      knowsPartitions: () => directory.knowsPartitions,
+    },
+  })
+
+const sample = (payload: string, more: Partial<SampleRecord> = {}): SampleRecord => ({ topic: 'a', payload, ...more })
+
+/** Lets a log come, and what waits for it go there. */
+async function come({ clock }: EngineNode): Promise<void> {
+  for (let turn = 0; turn < 4; turn++) await clock.pass(20)
+}
+
+test('a publisher knows the log at once, what it sends waits, and the number it knows stays good', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  const sink = new NotingSink()
+  node.engine.attach(sink)
+  await node.engine.register('#')
+  const log = node.engine.logOf('rocksdb', 'a', 'independent')
+  assert.deepEqual([log, node.engine.logOf('rocksdb', 'a', 'independent')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS])
+  const waiting = ['1', '2'].map((payload) => node.append(log, batchOf([sample(payload, { publisher: 7, sequence: Number(payload) })])))
+  await come(node)
+  waiting.push(node.append(log, batchOf([sample('3')])))
+  await node.group(FIRST).commit()
+  assert.deepEqual(
+    waiting.map(({ outcome }) => outcome),
+    [0, 1, 2].map((basePosition) => ({ kind: 'appended', basePosition })),
+  )
+  assert.deepEqual(
+    sink.seen.map(({ log: seen, position }) => [seen, position]),
+    [0, 1, 2].map((position) => [FIRST, position]),
+  )
+  assert.deepEqual([node.engine.logOf('rocksdb', 'a', 'independent'), node.engine.describe(log)?.id], [FIRST, FIRST])
+  const released = node.engine.release(7, 1, log)
+  await come(node)
+  await node.group(FIRST).commit()
+  assert.equal(await released, true)
+  assert.deepEqual(directory.logs[0]?.replication, { replicas: 3, voters: [1, 2, 3], learners: [4] })
+})
+
+test('a log that another node has created meanwhile is the one; batches go there', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  const log = node.engine.logOf('segment', 'a', 'independent')
+  const answer = node.append(log, batchOf([sample('1')]))
+  const replication = { replicas: 3, voters: [2, 3, 1], learners: [] }
+  await directory.enter({ firstId: FIRST, storage: 'segment', topic: 'a', createdAtMs: 1, replication })
+  await come(node)
+  await node.group(FIRST).commit()
+  assert.deepEqual([answer.outcome, directory.logs.length], [{ kind: 'appended', basePosition: 0 }, 1])
+})
+
+test('while the metadata has no leader what waits is rejected as busy, and the next batch tries again', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  directory.failure = new PlatformError(ERROR_CODES.notLeader, 'meta has no leader')
+  const log = node.engine.logOf('segment', 'a', 'independent')
+  const refused = node.append(log, batchOf([sample('1')]))
+  await come(node)
+  assert.deepEqual(refused.outcome, { kind: 'rejected', reason: 'busy' })
+  assert.deepEqual(node.engine.warnings(), [`log ${log} could not be created yet`])
+  directory.failure = undefined
+  const answer = node.append(log, batchOf([sample('2')]))
+  await come(node)
+  await node.group(FIRST).commit()
+  assert.deepEqual([answer.outcome, node.engine.warnings()], [{ kind: 'appended', basePosition: 0 }, []])
+})
+
+test('R50: a log that is struck out anywhere goes here with its data, and its topic gets another', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  const log = node.engine.logOf('rocksdb', 'a', 'independent')
+  await come(node)
+  await directory.strike(directory.logs[0] as CataloguedLog)
+  const refused = node.append(log, batchOf([sample('1')]))
+  await come(node)
+  assert.deepEqual([refused.outcome, node.logGroups.events], [{ kind: 'rejected', reason: 'removed' }, ['opened 3', 'removed 3']])
+  assert.equal(node.engine.logOf('rocksdb', 'a', 'independent'), PROVISIONAL_LOGS + 1)
+  await come(node)
+  assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)
+  assert.deepEqual([directory.logs, node.groups.has(FIRST + 1), node.crashes], [[], false, []])
+})
+
+test('R50: a node that was away gives up what was struck out meanwhile, and keeps what nobody knows', async () => {
+  const directory = new FakeDirectory()
+  directory.nextId = FIRST + 1
+  const node = await startNode(directory, {
+    disk: new Map<LogId, []>([
+      [FIRST, []],
+      [FIRST + 1, []],
+    ]),
+  })
+  assert.deepEqual([...node.logGroups.disk.keys()], [FIRST + 1])
+})
+
+test('topics in memory share logs, and so do those beyond the most logs there may be', async () => {
+  const node = await startNode(new FakeDirectory(), { independentLogsMax: 1 })
+  assert.equal(node.engine.logOf('memory', 'a', 'independent'), node.engine.logOf('memory', 'a'))
+  node.engine.logOf('rocksdb', 'a', 'independent')
+  assert.equal(node.engine.logOf('rocksdb', 'b', 'independent'), node.engine.logOf('rocksdb', 'b'))
+})
+
+test('topics with another number of replicas share stripes of their own, which everybody reads; their old messages stay where they are', async () => {
+  const directory = new FakeDirectory()
+  const replicas = new ReplicaCounts(3, [])
+  const node = await startNode(directory, { retention: { maxAgeMs: 0, maxBytes: 1000, intervalMs: 60_000 } }, replicas)
+  const usual = node.engine.logOf('segment', 'a')
+  assert.equal(usual, 2)
+  const old = node.append(usual, batchOf([sample('1')]))
+  await come(node)
+  await node.group(usual).commit()
+  replicas.setTopics([
+    { filter: 'a', replicas: 1 },
+    { filter: 'c', replicas: 1 },
+  ])
+  const log = node.engine.logOf('segment', 'a')
+  assert.deepEqual([log, node.engine.logOf('segment', 'c'), node.engine.logOf('segment', 'b')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS, usual])
+  const answer = node.append(log, batchOf([sample('2')]))
+  await come(node)
+  await node.group(FIRST).commit()
+  assert.deepEqual([old.outcome?.kind, answer.outcome], ['appended', { kind: 'appended', basePosition: 0 }])
+  assert.deepEqual(directory.logs[0]?.replication, { replicas: 1, voters: [1], learners: [2, 3, 4] })
+  assert.deepEqual(node.engine.describe(FIRST), { id: FIRST, storage: 'segment', model: 'shared', replicas: 1, index: 0 })
+  const reports = node.engine.storage().filter(({ type }) => type === 'segment')
+  assert.deepEqual(
+    reports.map(({ log: id, model, topic, end, retention }) => [id, model, topic, end, retention.maxBytes]),
+    [usual, FIRST].map((id) => [id, 'shared', undefined, 1, 1000]),
+    'both are kept by the limits of their type',
+  )
+  for (const filter of ['a', '#']) {
+    const concerned = (await node.engine.register(filter)).map(({ log: id }) => id)
+    assert.ok(concerned.includes(usual) && concerned.includes(FIRST), filter)
+  }
+  const removed = node.engine.removeTopic('segment', 'a')
+  for (const id of [usual, FIRST]) {
+    await come(node)
+    await node.group(id).commit()
+  }
+  assert.equal(await removed, true)
+  const { batches } = await node.engine.read({ log: usual, from: 0, filters: ['a'], bytesMax: 1000, recordsMax: 10 })
+  assert.deepEqual(batches, [])
+})
+
+test('messages in memory belong to their node, whatever the number of replicas', async () => {
+  const node = await startNode(new FakeDirectory(), {}, new ReplicaCounts(5, []))
+  assert.equal(node.engine.logOf('memory', 'a'), 1)
+})
+
+test('a partition is led first by the node that makes it, has the replicas that were asked for, and goes on all nodes', async () => {
+  const directory = new FakeDirectory()
+  const { engine } = await startNode(directory, { independentLogsMax: 1 })
+  const logs = [
+    await engine.partitions.create(partitionOf('orders', 0), undefined),
+    await engine.partitions.create(partitionOf('orders', 1), 1),
+  ]
+  assert.deepEqual(
+    directory.logs.map(({ replication }) => replication?.voters),
+    [[1, 2, 3], [1]],
+  )
+  assert.deepEqual(
+    logs.map((log) => engine.partitions.replicasOf(log)),
+    [3, 1],
+  )
+  assert.equal(engine.logOf('segment', 'orders', 'independent'), PROVISIONAL_LOGS, 'partitions take none of the logs for single topics')
+  await engine.partitions.remove(partitionOf('orders', 0))
+  assert.deepEqual([directory.logs.some(({ id }) => id === logs[0]), engine.partitions.find(partitionOf('orders', 0))], [false, undefined])
+})
+
+test('no partition is made while a member does not know partitions', async () => {
+  const directory = new FakeDirectory()
+  directory.knowsPartitions = false
+  const { engine } = await startNode(directory)
+  await assert.rejects(engine.partitions.create(partitionOf('orders', 0), 3), { code: ERROR_CODES.notReady, message: /upgrade the nodes/ })
+  assert.deepEqual(directory.logs, [])
+})
+
+test('a node that cannot learn which logs there are says so within seconds', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  await node.engine.partitions.catchUp([0])
+  directory.upToDate = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'meta has no leader'))
+  const refused = assert.rejects(node.engine.partitions.catchUp([0]), { code: ERROR_CODES.notReady })
+  for (let turn = 0; turn < 10; turn++) await node.clock.pass(500)
+  await refused
+})

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tables that the cluster keeps: what a change means for whoever made it, and for those who follow.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import type { Component } from '#base/component'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { ClusterTable } from '#contract/client/cluster/cluster-table'
+import { createMetaNode } from '../../meta-node.ts'
+
+interface Ban {
+  readonly until: number
+}
+
+const readBan = (value: unknown): Ban | undefined => (typeof (value as Ban | null)?.until === 'number' ? (value as Ban) : undefined)
+
+async function setUp() {
+  const { service } = await createMetaNode()
+  const table: ClusterTable<Ban> = service.tables.table('bans', readBan)
+  const told: string[] = []
+  const follow = (): Promise<void> => table.follow((changed) => void told.push([...changed].sort().join(' ')))
+  return { service, table, told, follow }
+}
+
+describe('a table of the cluster', () => {
+  it('has a change in force when it resolves, and tells only of what changed', async () => {
+    const { table, told, follow } = await setUp()
+    await table.put('before', { until: 1 })
+    await follow()
+    await table.put('meter/1', { until: 2 })
+    assert.deepEqual(table.entries.get('meter/1'), { until: 2 })
+    await table.put('meter/1', { until: 3 })
+    assert.equal(await table.remove('before'), true)
+    assert.equal(await table.remove('before'), false)
+    assert.deepEqual([...table.entries], [['meter/1', { until: 3 }]])
+    assert.deepEqual(told, ['before', 'meter/1', 'meter/1', 'before'])
+  })
+
+  it('adds a name once, however many try', async () => {
+    const { table, follow } = await setUp()
+    await follow()
+    const outcomes = await Promise.all([1, 2, 3].map((until) => table.add('x', { until })))
+    assert.deepEqual(outcomes, [true, false, false])
+    assert.deepEqual(table.entries.get('x'), { until: 1 })
+  })
+
+  it('waits for nothing when there was nothing to change, whatever has changed elsewhere', async () => {
+    const { service, table, follow } = await setUp()
+    await table.put('x', { until: 1 })
+    await follow()
+    await service.kv.put(Buffer.from('elsewhere'), Buffer.from(''))
+    assert.equal(await table.remove('missing'), false)
+    assert.equal(await table.add('x', { until: 2 }), false)
+  })
+
+  it('is waited for until there is a leader, and no longer when the node is to stop', async () => {
+    const { service, metadata, clock } = await createMetaNode()
+    const table = service.tables.table('bans', readBan)
+    metadata.readIndex = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'there is no leader'))
+    const waiting: Component = { name: 'bans', start: () => table.follow(() => undefined), stop: async () => undefined }
+    service.waitedForBy([waiting])
+    const start = waiting.start()
+    await turn()
+    waiting.interrupt?.()
+    for (const timer of clock.timers.splice(0)) timer.fire()
+    await assert.rejects(start, { code: ERROR_CODES.notLeader })
+  })
+
+  it('goes through all pages when it is followed', async () => {
+    const { table, follow, told } = await setUp()
+    const names = Array.from({ length: 1_500 }, (_, at) => `n${at}`)
+    await Promise.all(names.map((name) => table.put(name, { until: 0 })))
+    await follow()
+    assert.equal(table.entries.size, names.length)
+    assert.equal(told[0]?.split(' ').length, names.length)
+  })
+
+  it('passes over entries that it cannot read, and takes them up when they are mended', async () => {
+    const { service, table, follow } = await setUp()
+    await service.kv.put(Buffer.from('table/bans/odd'), Buffer.from('{"version":2,"entry":{"until":1}}'))
+    await follow()
+    assert.equal(table.entries.size, 0)
+    await table.put('odd', { until: 5 })
+    assert.deepEqual([...table.entries], [['odd', { until: 5 }]])
+  })
+})

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ConfState } from '../../../../src/raft/core/message.ts'
+import { type HoldingTarget, holdingTowards, type ReplicaHolding } from '../../../../src/raft/member/holding-match.ts'
+
+const conf = (voters: readonly number[], learners: readonly number[] = []): ConfState => ({
+  voters,
+  learners,
+  outgoing: [],
+  learnersNext: [],
+})
+
+interface Standing {
+  readonly newest?: readonly number[]
+  readonly filling?: readonly number[]
+  readonly away?: readonly number[]
+  readonly early?: readonly number[]
+}
+
+/** Nodes 1 to 3 are to keep everything. */
+function target(others: readonly number[], { newest = [], filling = [], away = [], early = [] }: Standing = {}): HoldingTarget {
+  const holdingOf = (node: number): ReplicaHolding => (newest.includes(node) ? 'newest' : filling.includes(node) ? 'filling' : 'whole')
+  return {
+    keepers: [1, 2, 3],
+    others,
+    holdingOf,
+    isReady: (node) => !away.includes(node) && holdingOf(node) === 'whole',
+    isSpare: (node) => !away.includes(node) && !early.includes(node),
+  }
+}
+
+const MEMBERS = conf([1, 2, 3], [4, 5])
+
+test('a replica that nobody needs whole lets go of what it has, one after the other, when it has waited', () => {
+  assert.deepEqual(holdingTowards(MEMBERS, target([4, 5])), { node: 4, holding: 'newest' })
+  assert.deepEqual(holdingTowards(MEMBERS, target([4, 5], { newest: [4] })), { node: 5, holding: 'newest' })
+  assert.equal(holdingTowards(MEMBERS, target([4, 5], { newest: [4, 5] })), undefined)
+  assert.equal(holdingTowards(MEMBERS, target([4], { early: [4] })), undefined)
+})
+
+test('nothing is let go of while one of those who are to have it is away, or lacks any of it', () => {
+  assert.equal(holdingTowards(MEMBERS, target([4, 5], { away: [2] })), undefined)
+  assert.equal(holdingTowards(MEMBERS, target([4, 5], { filling: [3] })), undefined)
+  assert.equal(holdingTowards({ ...MEMBERS, outgoing: [1, 2, 4] }, target([4, 5])), undefined)
+})
+
+test('a voter never lets go', () => {
+  assert.equal(holdingTowards(conf([1, 2, 4], [3]), target([4])), undefined)
+})
+
+test('whoever is to have all gets what it lacks first', () => {
+  assert.deepEqual(holdingTowards(conf([1, 2, 4], [3]), target([4, 5], { newest: [3] })), { node: 3, holding: 'filling' })
+})
+
+test('a node that comes gets older records only if it is to keep them', () => {
+  assert.deepEqual(holdingTowards(conf([1, 2, 3]), target([4], { away: [2] })), { node: 4, holding: 'newest' })
+  assert.equal(holdingTowards(conf([1, 2]), target([])), undefined)
+})

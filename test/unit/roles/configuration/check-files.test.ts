@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// --check finds in certificates and data what a start would refuse.
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, describe, it } from 'node:test'
+import { loadConfig } from '#base/config/load'
+import { formatProblem } from '#base/config/problem'
+import { NodeFileReader } from '#runtime'
+import { checkFiles } from '../../../../roles/configuration/check-files.ts'
+import { encodeIdentity } from '../../../../roles/cluster/identity.ts'
+import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'robustmq-check-'))
+after(() => rmSync(directory, { recursive: true }))
+
+function check(...settings: readonly string[]): Promise<readonly string[]> {
+  const outcome = loadConfig({ settings: [`data_path=${directory}/data`, ...settings] })
+  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : '')
+  return checkFiles(new NodeFileReader(), outcome.config)
+}
+
+describe('certificates', { skip: withoutOpenssl }, () => {
+  const authority = new Authority(directory)
+  const [one, other] = [authority.issue('node-1'), authority.issue('other')]
+
+  it('that fit are found good; of those that do not, each problem is told once', async () => {
+    assert.deepEqual(await check(`tls.cert=${one.cert}`, `tls.key=${one.key}`, `tls.ca=${authority.cert}`), [])
+    const [mismatch, ...more] = await check(`tls.cert=${one.cert}`, `tls.key=${other.key}`)
+    assert.match(mismatch ?? '', /^the private key .*other\.key is not that of the certificate .*node-1\.crt$/)
+    assert.deepEqual(more, [], 'two listeners have the same certificate')
+    assert.match((await check('tls.cert=/none.crt', `tls.key=${one.key}`)).join(), /^cannot read \/none\.crt: ENOENT/)
+    assert.match((await check(`tls.cert=${one.key}`, `tls.key=${one.key}`)).join(), /^cannot use the certificate .*node-1\.key/)
+  })
+
+  it('of the cluster are looked at too', async () => {
+    const cluster = ['cluster.tls_cert=/none.crt', `cluster.tls_key=${one.key}`, `cluster.tls_ca=${authority.cert}`]
+    assert.match((await check(...cluster)).join(), /^cannot read \/none\.crt: ENOENT/)
+  })
+
+  it('of a node with workers are for these, too', async () => {
+    const settingsFor = (name: string, names: string): readonly string[] => {
+      const { cert, key } = authority.issue(name, { names })
+      return ['broker.workers=2', `cluster.tls_cert=${cert}`, `cluster.tls_key=${key}`, `cluster.tls_ca=${authority.cert}`]
+    }
+    assert.match((await check(...settingsFor('node', 'DNS:node-1'))).join(), /is not for "node-broker"/)
+    assert.deepEqual(await check(...settingsFor('both', 'DNS:node-1,DNS:node-broker')), [])
+  })
+})
+
+it('data that was created with other fixed settings is told, and nothing is written', async () => {
+  assert.deepEqual(await check(), [])
+  mkdirSync(`${directory}/data`)
+  writeFileSync(`${directory}/data/identity`, encodeIdentity({ diskId: 'x', settings: new Map([['engine.stripes', 4]]) }))
+  assert.deepEqual(await check(), [])
+  assert.match((await check('engine.stripes=8')).join(), /^engine\.stripes = 8, but the data was created with engine\.stripes = 4/)
+})
