@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of the server.
-import { editDistance, nearest } from '#base/config/text/nearest'
+
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
+import { editDistance, nearest } from '#base/config/text/nearest'
 import { type ArchiveRestoreOrder, archiveRestoreOrder, type CtlParsing, nounOf, parseCtl } from '#cli'
 
 export interface ConfigOptions {

@@ -31,9 +31,9 @@ import {
   RocksdbKv,
   shareDescriptors,
 } from '#runtime'
+import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
 import { openDisk } from './disk-room.ts'
-import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
 
 /** Directory of RocksDB below the data path. The write-ahead log has its own beside it. */
 const KV_DIRECTORY = 'kv'

@@ -7,9 +7,9 @@ import type { FileReader } from '#base/port/file-reader'
 import type { Logger } from '#base/port/logger'
 import { CryptoRandom } from '#runtime'
 import { createOperatorClient, type OperatorClient } from '#server'
-import { linkOptions } from './cluster-grpc.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { withHealth } from '../wiring/waiting-health.ts'
+import { linkOptions } from './cluster-grpc.ts'
 
 const PAUSE_MS = 1_000
 /** A node that waits says so once in so many rounds. */

@@ -7,9 +7,9 @@ import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
 import { type ClusterTls, checkClusterTls, createClusterGrpc, type GrpcServerOptions, PeerFile } from '#server'
-import { readClusterSecret } from './cluster-secret.ts'
 import type { ClusterParts } from '../compose/member.ts'
 import type { RealPorts } from '../ports.ts'
+import { readClusterSecret } from './cluster-secret.ts'
 
 /** Consensus sends entries of at least one record, and whatever is not larger than this in one message. */
 const MESSAGE_BYTES_MIN = 16 * 1024 * 1024

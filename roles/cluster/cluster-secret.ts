@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The secret that the nodes of a cluster share, from the configuration or from the file that it names.
-import { CLUSTER_SECRET, isClusterSecret } from '#base/config/section/cluster-schema'
+
 import type { Config } from '#base/config/schema'
+import { CLUSTER_SECRET, isClusterSecret } from '#base/config/section/cluster-schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'

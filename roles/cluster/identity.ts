@@ -4,8 +4,8 @@
 // The file has two lines: JSON {"version", "diskId", "settings"}, and the CRC-32C of the first in hexadecimal. It is written once, before anything
 // else is, and read at each start, before anything else is opened.
 import { assert } from '#base/assert'
-import { type Config, type KeyPlace, keysOf, SCHEMA } from '#base/config/schema'
 import { crc32c } from '#base/binary/crc32c'
+import { type Config, type KeyPlace, keysOf, SCHEMA } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'

@@ -14,14 +14,14 @@ import { continuesPacks, KnownLogs, kindOfLog, type LogKind, RESTORED_INDEX, Res
 import { RestoredMeta } from '#meta'
 import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHashing } from '#runtime'
 import { ConfiguredArchives } from '#storage'
-import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
-import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
-import { GROUP } from '../wiring/group-ids.ts'
 import { openIdentity } from '../cluster/identity.ts'
-import { directoryOf } from '../wiring/independent-groups.ts'
+import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
 import { openStore } from '../ports.ts'
-import { requireFirst, withNumbersOf } from './restore.ts'
+import { GROUP } from '../wiring/group-ids.ts'
+import { directoryOf } from '../wiring/independent-groups.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
+import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
+import { requireFirst, withNumbersOf } from './restore.ts'
 
 /** What one snapshot has, as the layers read it. */
 class Survey {

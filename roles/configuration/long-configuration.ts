@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a long configuration again while clients are served: in a thread, and its outcome in turns of the loop.
 import type { LoadedConfig } from '#base/config/load'
-import type { Clock } from '#base/port/clock'
 import { inTurns } from '#base/pace/turns'
+import type { Clock } from '#base/port/clock'
 import { runThread } from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
 import { ConfigAssembly, type ConfigPiece } from './config-pieces.ts'

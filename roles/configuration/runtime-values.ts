@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The values that were set at run time as this node has last heard of them: it starts with them before it can ask the cluster. Two lines, as the identity has: JSON of `RuntimeValues`, and the
 // CRC-32C of the first in hexadecimal.
-import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
+
 import { crc32c } from '#base/binary/crc32c'
+import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes backups of a node that runs. It copies nothing on its own disk: what is sent is a view of the store, and log files that stay open until they have been read.
 import { assert } from '#base/assert'
+import { pagesOf } from '#base/collection/kv-pages'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { pagesOf } from '#base/collection/kv-pages'
 import type { Clock } from '#base/port/clock'
 import type { Kv, KvIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Signs requests to S3 and to servers that speak its protocol: Signature Version 4, in the header Authorization.
-import { percentDecoded } from './text/percent-decoded.ts'
+
 import type { Hashing } from './port/hashing.ts'
+import { percentDecoded } from './text/percent-decoded.ts'
 import { formatRfc3339 } from './text/rfc3339.ts'
 
 export interface S3Key {

@@ -2,9 +2,7 @@
 // Drives one group: hands the core's work to the write pipeline and to the peers, applies what is committed, and answers who waited for it.
 import { assert, must } from '#base/assert'
 import { errorOf, type PlatformError } from '#base/error'
-import { stepOrEnd } from './member/amnesia.ts'
 import { Applier } from './applier.ts'
-import { Conditions } from './waiting/conditions.ts'
 import { type ConfChange, membersOf } from './core/conf-change.ts'
 import {
   type Entry,
@@ -20,19 +18,21 @@ import { NOT_LEADER, RaftCore } from './core/raft-core.ts'
 import type { Ready } from './core/ready.ts'
 import { EntryLoads } from './group-loads.ts'
 import { ANSWER_TIMEOUTS, type GroupOptions } from './group-options.ts'
-import { handOver, transferTo } from './member/hand-over.ts'
 import type { ReadLog, RecoveredGroup } from './log-store.ts'
-import { Pause } from './writing/pause.ts'
+import { stepOrEnd } from './member/amnesia.ts'
+import { handOver, transferTo } from './member/hand-over.ts'
 import { GroupPeers, type Leading } from './peer/group-peers.ts'
 import { Installation } from './peer/installation.ts'
 import type { SnapshotGroup } from './peer/snapshot-exchange.ts'
-import { PendingProposals, type ProposalWaiter } from './waiting/pending-proposals.ts'
 import { type GroupStatus, NOTHING_KNOWN, type RaftGroup } from './raft-group.ts'
-import { ReadWaiters } from './waiting/read-waiters.ts'
 import { type GroupRefusal, groupRefusal } from './refusal.ts'
 import type { StateMachine } from './state-machine.ts'
+import { Conditions } from './waiting/conditions.ts'
+import { PendingProposals, type ProposalWaiter } from './waiting/pending-proposals.ts'
+import { ReadWaiters } from './waiting/read-waiters.ts'
 import { WaitingProposals } from './waiting/waiting-proposals.ts'
 import type { PeerMessage } from './wire/peer-message.ts'
+import { Pause } from './writing/pause.ts'
 
 export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   readonly pause: Pause

@@ -3,8 +3,6 @@
 export type { ConfChange } from './core/conf-change.ts'
 export type { ConfState, Entry, EntryKind, GroupId, HardState, LogIndex, LogStart, NodeId, Term } from './core/message.ts'
 export type { RaftTiming } from './core/raft-core.ts'
-export type { NodeCopy } from './writing/held-logs.ts'
-export type { ReplicaHoldings } from './member/holding-match.ts'
 export type { GroupReader } from './home/group-homes.ts'
 export {
   type CreateGroupOptions,
@@ -16,7 +14,6 @@ export {
   type StoreKind,
 } from './host.ts'
 export type { AddedGroup, AddGroupOptions, GroupMembers } from './late-groups.ts'
-export { inTurn, type LeaderPlaces, LeaderSpread } from './member/leader-spread.ts'
 export { BoundedDisk } from './log/bounded-disk.ts'
 export { DiskReserve } from './log/disk-reserve.ts'
 export { type FileLogOptions, FileLogStore } from './log/file/file-log-store.ts'
@@ -38,10 +35,13 @@ export type {
   Pace,
   RecoveredGroup,
 } from './log-store.ts'
+export type { ReplicaHoldings } from './member/holding-match.ts'
+export { inTurn, type LeaderPlaces, LeaderSpread } from './member/leader-spread.ts'
 export { type GroupPlaces, MemberMatch } from './member/member-match.ts'
+export { beginLogs, makeSoleMember } from './member/sole-member.ts'
 export { encodePairs, installPairs } from './pair-stream.ts'
 export { PeerCopies } from './peer/peer-copies.ts'
-export type { ProposalWaiter } from './waiting/pending-proposals.ts'
 export type { GroupStatus, RaftGroup } from './raft-group.ts'
-export { beginLogs, makeSoleMember } from './member/sole-member.ts'
 export type { InstalledSnapshot, StateMachine, StateSnapshot } from './state-machine.ts'
+export type { ProposalWaiter } from './waiting/pending-proposals.ts'
+export type { NodeCopy } from './writing/held-logs.ts'

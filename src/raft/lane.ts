@@ -3,8 +3,8 @@
 import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
 import type { GroupDriver } from './group.ts'
-import { LogReclaimer } from './writing/log-reclaimer.ts'
 import type { LogScrub, LogStore, LogUsage, Pace, RecoveredGroup } from './log-store.ts'
+import { LogReclaimer } from './writing/log-reclaimer.ts'
 import { WritePipeline } from './writing/write-pipeline.ts'
 
 export interface LaneOptions {

@@ -3,8 +3,8 @@
 import type { ASTNode, Compiled, Environment } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LinearRegex } from '#base/text/linear-regex'
 import { loadOptional } from '#base/optional-package'
+import { LinearRegex } from '#base/text/linear-regex'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
 

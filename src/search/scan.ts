@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // One request of a question: its walks through the logs, its budget, and its jobs for the thread.
 
-import { within } from '#base/pace/deadline'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { within } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The one thread that all searches of a node share. It has one job at a time, so when it dies or overruns, only the request of that job fails (D-941).
 
-import { within } from '#base/pace/deadline'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { within } from '#base/pace/deadline'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Thread, Threads } from '#base/port/threads'
 import type { SieveJob, SieveResults } from './sieve-job.ts'

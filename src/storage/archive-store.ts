@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The store of one archive, whatever its type: it opens the backend at the first call, gives every call a deadline, repeats what failed by chance, and words the failures.
 import { type ArchiveRow, PLACE_KEYS } from '#base/config/check/archive-check'
-import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isSame } from '#base/config/reload'
+import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'

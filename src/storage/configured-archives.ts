@@ -2,8 +2,8 @@
 // The archives that the [[archive]] tables of a node name. Nothing is read, loaded or connected before the first call to a store.
 import type { Component } from '#base/component'
 import { type ArchiveRow, conflictsWithNode } from '#base/config/check/archive-check'
-import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/section/archive-schema'
 import type { Config } from '#base/config/schema'
+import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/section/archive-schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { ArchiveStore } from './archive-store.ts'

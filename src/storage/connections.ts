@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The connections to a database. A call has one for itself; when the call fails or is given up, the connection ends, and an open transaction with it.
+
+import { Slots } from '#base/pace/slots'
 import type { DatabaseAddress, DatabaseConnection } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
-import { Slots } from '#base/pace/slots'
 import type { Place } from './backend.ts'
 import { untilAborted } from './until-aborted.ts'
 

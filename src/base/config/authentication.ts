@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sources of [authentication]: their order, and what must hold between their keys.
-import { BUILT_IN_USERS } from './section/authentication-schema.ts'
-import type { Conflict } from './problem.ts'
+
 import { repetitionsOf } from './check/repetition.ts'
+import type { Conflict } from './problem.ts'
 import { type Config, rowPath } from './schema.ts'
+import { BUILT_IN_USERS } from './section/authentication-schema.ts'
 
 export type AuthenticationSettings = Config['authentication']
 

@@ -3,8 +3,8 @@
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
-import { formatSize, parseSize } from './text/size.ts'
 import { listed, plain, spelling } from './text/plain.ts'
+import { formatSize, parseSize } from './text/size.ts'
 
 /** What is accepted as a value, and how it is written. */
 interface Kind<T> {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a list of tables as a TOML parser returns it: the rows, and everything that is wrong with them.
 import { HIDDEN, type Tables } from './key.ts'
-import { nearest } from './text/nearest.ts'
 import { type ConfigProblem, type Source, showShape, showValue } from './problem.ts'
 import { rowPath, snakeCase } from './schema.ts'
+import { nearest } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
 import { spelling } from './text/plain.ts'
 

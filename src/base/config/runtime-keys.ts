@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which keys can be set for all nodes while they run: those that may be the same for all, and hold no secret, as their history is kept.
-import { nearest } from './text/nearest.ts'
+
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
+import { nearest } from './text/nearest.ts'
 import { spelling } from './text/plain.ts'
 
 /** Values that were set at run time, by path, each as it would stand in the environment. */

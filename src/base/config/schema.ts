@@ -1,12 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Every key of the configuration: the one place that names it, its type, default, range and meaning. config.toml is generated from it.
 import { isValidFilter } from '../topic-filter.ts'
-import { ADMIN } from './section/admin-schema.ts'
-import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './section/archive-schema.ts'
-import { AUTHENTICATION } from './section/authentication-schema.ts'
-import { CLUSTER, CLUSTER_NODE, META_TIMING } from './section/cluster-schema.ts'
-import { CONNECTORS } from './section/connector-schema.ts'
-import { KAFKA } from './section/kafka-schema.ts'
 import {
   boolean,
   choice,
@@ -23,6 +17,12 @@ import {
   text,
   type ValueOf,
 } from './key.ts'
+import { ADMIN } from './section/admin-schema.ts'
+import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './section/archive-schema.ts'
+import { AUTHENTICATION } from './section/authentication-schema.ts'
+import { CLUSTER, CLUSTER_NODE, META_TIMING } from './section/cluster-schema.ts'
+import { CONNECTORS } from './section/connector-schema.ts'
+import { KAFKA } from './section/kafka-schema.ts'
 import { LISTENERS, SIMPLE_LISTENERS, TLS } from './section/listener-schema.ts'
 import { AUTO_SUBSCRIBE, REWRITE } from './section/message-schema.ts'
 import { ALARM, TRACING } from './section/monitoring-schema.ts'

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Users and rules that do not come from a file: read and refused as if they did.
+
+import { checkSecurity } from './check/security-check.ts'
 import type { ConfigProblem, Source } from './problem.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
-import { checkSecurity } from './check/security-check.ts'
 
 export type UserRow = Config['security']['users'][number]
 export type RuleRow = Config['security']['acl'][number]

@@ -2,8 +2,9 @@
 // Stops reading from publishers for three reasons: too much of what was read is not stored yet, too much waits for the many subscribers of its topics, or a
 // subscriber that keeps up otherwise needs a moment to take what was sent. Back-pressure before memory and before loss (DESIGN 6). Only those who feed a congested subscriber
 // wait for it, and not for long: one that is slow holds nobody up.
-import type { Clock } from '#base/port/clock'
+
 import { RESTING_BYTES } from '#base/pace/write-budget'
+import type { Clock } from '#base/port/clock'
 
 export interface Pausable {
   /** Reads on. */

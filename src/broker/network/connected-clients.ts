@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clients that are connected to this broker, in the order of their ids: for those who operate it.
 import { hostOf } from '#base/address'
-import type { Clock, Timer } from '#base/port/clock'
 import { SortedKeys } from '#base/collection/sorted-keys'
+import type { Clock, Timer } from '#base/port/clock'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 

@@ -2,8 +2,8 @@
 // The access rules in force. They are replaced whole; what was decided under others names another version.
 import type { Config } from '#base/config/schema'
 import { filterLevels } from '#base/filter-relation'
-import type { Clock } from '#base/port/clock'
 import { inTurns } from '#base/pace/turns'
+import type { Clock } from '#base/port/clock'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { ClientRights, decidesSubscribe } from './client-rights.ts'
 import { RuleIndex } from './rule-index.ts'

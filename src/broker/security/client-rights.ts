@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one client may do under one set of rules. Decisions on topics are remembered: publishing costs a look-up for each change of topic.
 
-import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { LazyMap } from '#base/collection/lazy-map'
+import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { hasWildcard, matches } from '#base/topic-filter'
 import type { ClientRule } from './access-rule.ts'
 import { RuleIndex } from './rule-index.ts'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clients that are connected to any broker of the cluster. Whoever wants one client asks the node that has its session.
-import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
+
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { compareKeys, mergePages } from './merged-page.ts'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts what waits in a log for a reader.
-import type { LogId, Position } from '#contract/client/engine-client'
+
 import type { LogBacklog } from '#contract/client/directory/session-directory'
+import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
 

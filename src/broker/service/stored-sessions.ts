@@ -2,8 +2,8 @@
 // Sessions as operators see them: what the metadata keeps, and what waits in the logs.
 import { isPlatformError } from '#base/error'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
-import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
+import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Session, SessionKey, Subscription } from '#contract/record/session'
 import { isShared, type ShardStore } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'

@@ -3,7 +3,6 @@
 import { lowest } from '#base/collection/lowest'
 import { matches } from '#base/topic-filter'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
-import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type {
   ClientSubscription,
   SubscriptionDirectory,
@@ -11,6 +10,7 @@ import type {
   SubscriptionPage,
   SubscriptionPlace,
 } from '#contract/client/directory/subscription-directory'
+import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'

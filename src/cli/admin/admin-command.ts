@@ -2,8 +2,8 @@
 // Carries out one command of `robustmq ctl`, from its words to the exit code. Results go to standard output, everything else to standard error.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { toPathSegment } from '#base/text/path-segment'
 import type { Clock } from '#base/port/clock'
+import { toPathSegment } from '#base/text/path-segment'
 import type { Aggregate } from '#contract/client/search-client'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'

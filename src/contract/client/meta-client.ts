@@ -3,9 +3,9 @@
 // Rejections: notLeader, proposalDropped, outcomeUnknown, stopping. Expected outcomes are values.
 
 import type { BrokerIdentity, Cursor, ExpirySeconds, Session, SessionKey, SessionUser, Subscription, Will } from '../record/session.ts'
+import type { CataloguedLog, LogCatalogue, LogCreation } from './cluster/log-catalogue.ts'
 import type { DelayedClient } from './delayed-client.ts'
 import type { ExclusiveClient } from './exclusive-client.ts'
-import type { CataloguedLog, LogCatalogue, LogCreation } from './cluster/log-catalogue.ts'
 
 export interface OpenSessionRequest extends SessionKey {
   readonly owner: BrokerIdentity

@@ -2,8 +2,8 @@
 // Brings the batches of this node to the leaders of their logs, here or on other nodes, and to the next leader when one is gone.
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RpcClient } from '#contract/client/cluster/rpc'
+import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, Fence, NumberedOutcome } from '../log/append/append-number.ts'
 import { AppendLane, type LeaderAnswer } from './append-lane.ts'

@@ -2,8 +2,8 @@
 // Batches of this node on their way to the logs that one other node leads. The stream is opened by the first of them, and anew after it broke.
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import type { LogId } from '#contract/client/engine-client'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
+import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber } from '../log/append/append-number.ts'
 import type { LeaderAnswer } from './append-lane.ts'

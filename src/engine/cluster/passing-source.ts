@@ -2,8 +2,8 @@
 // Another node, which passes on to this one what its clients publish and nobody stores. It is told which topics are wanted here: all filters when the stream begins, then each change.
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import type { LogId } from '#contract/client/engine-client'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
+import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
 import { decodePassed, encodeChange, type FilterChange } from './passing-wire.ts'

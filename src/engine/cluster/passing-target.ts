@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Another node that has subscribers for what clients publish here and nobody stores.
 import type { Counter } from '#base/port/metrics'
-import type { LogId } from '#contract/client/engine-client'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
+import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { InterestTable } from '../interest/interest-table.ts'
 import { decodeChange, encodeBatch, encodeWanted } from './passing-wire.ts'

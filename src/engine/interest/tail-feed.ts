@@ -3,8 +3,8 @@
 import { assert } from '#base/assert'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { CommitListener } from '../log/stripe-machine.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
+import type { CommitListener } from '../log/stripe-machine.ts'
 import { InterestTable } from './interest-table.ts'
 import { ShareTable } from './share-table.ts'
 

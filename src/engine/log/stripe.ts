@@ -5,22 +5,31 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId, Position, StorageType } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { Append, type AppendDone, type AppendOwner, type AppendReserve, later, type ProposalWaiter, type Proposer } from './append/append.ts'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import {
+  Append,
+  type AppendDone,
+  type AppendOwner,
+  type AppendReserve,
+  later,
+  type ProposalWaiter,
+  type Proposer,
+} from './append/append.ts'
 import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append/append-number.ts'
-import type { ArchiveChange } from './archived/series.ts'
 import { ControlProposals } from './append/control-proposals.ts'
 import { encodeMark, encodeWritten } from './append/control-record.ts'
-import type { EntryReader } from './store/entry-batches.ts'
-import type { PartialReplica } from './replica/holding-table.ts'
-import { isLateForWill } from './late-for-will.ts'
+import { isLateForWill } from './append/late-for-will.ts'
 import { NumberedAppends, type NumberedDone } from './append/numbered-appends.ts'
 import { ProducerAppends } from './append/producer-appends.ts'
+import { WaitingAppends } from './append/waiting-appends.ts'
+import { withoutDuplicates } from './append/without-duplicates.ts'
+import { outcomeAt, type Place } from './append/writer-table.ts'
+import type { ArchiveChange } from './archived/series.ts'
+import type { PartialReplica } from './replica/holding-table.ts'
 import { RetainedMark } from './retained-mark.ts'
+import type { EntryReader } from './store/entry-batches.ts'
 import { type Proposals, StripeMachine, type StripePorts, type StripeShare, VOID } from './stripe-machine.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
-import { WaitingAppends } from './append/waiting-appends.ts'
-import { outcomeAt, type Place } from './append/writer-table.ts'
 
 /** A batch that is refused for want of room comes again at once, so the refusal waits. */
 const NO_ROOM_MS = 250
@@ -34,7 +43,6 @@ export class Stripe implements Proposals, AppendOwner {
   readonly #metrics: StripeMetrics
   readonly #reserve: AppendReserve | undefined
   /** Seldom used, and there may be thousands of logs. */
-  readonly #builder = new RecordBatchBuilder(256)
   readonly #cursor = new RecordCursor()
   #proposer: Proposer | undefined
   #isShared = false
@@ -399,7 +407,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#ports.probe.reached('engine.append.duplicate')
     this.#metrics.duplicates.add(originals.length)
     const base = this.#assigned
-    const rest = this.#withoutDuplicates(batch, base)
+    const rest = withoutDuplicates(batch, base, this.machine.sequences)
     this.#answerAll(rest, originals, base, done, number)
   }
 
@@ -424,21 +432,6 @@ export class Stripe implements Proposals, AppendOwner {
       }
     }
     return originals
-  }
-
-  /** The records of a claimed batch that are not duplicates; undefined when all are. */
-  #withoutDuplicates(batch: RecordBatch, base: Position): RecordBatch | undefined {
-    const { sequences } = this.machine
-    const cursor = this.#cursor
-    const builder = this.#builder
-    cursor.reset(batch)
-    while (cursor.next()) {
-      const index = builder.recordCount
-      if (cursor.sequence >= 0 && sequences.position(cursor.publisher, cursor.sequence) !== base + index) continue
-      const topic = builder.topic(must(batch.topics[cursor.topic], 'a record has a topic of its batch'))
-      builder.copy(batch, cursor, topic, cursor.position - index)
-    }
-    return builder.recordCount === 0 ? undefined : builder.build()
   }
 
   /** Proposes `rest`; answers once it and the originals of all duplicates are settled. */

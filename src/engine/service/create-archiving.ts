@@ -3,12 +3,12 @@
 import type { StorageType } from '#contract/client/engine-client'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
-import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import type { Upkeep } from './care/upkeep.ts'
 import type { EngineMeta } from './engine-options.ts'
 import type { LogTable } from './log-table.ts'
 import type { PartitionCare } from './partition/partition-care.ts'
-import type { Upkeep } from './care/upkeep.ts'
 
 export interface ArchivingParts {
   readonly table: LogTable

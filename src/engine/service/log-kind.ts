@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a log is, for those who lay out data without an engine that runs.
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import { stripeNamed } from './own/late-stripe.ts'
 import { STORAGE_TYPES } from './log-table.ts'
+import { stripeNamed } from './own/late-stripe.ts'
 
 export interface LogKind {
   readonly storage: StorageType

@@ -8,11 +8,11 @@ import type { Archiving } from '../archive/archiving.ts'
 import type { LogReads } from '../cluster/distant-reads.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
+import { positionAt } from '../log/read/time-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
-import { positionAt } from '../log/read/time-index.ts'
-import type { LogTable } from './log-table.ts'
 import type { Upkeep } from './care/upkeep.ts'
+import type { LogTable } from './log-table.ts'
 
 export class LogReader implements LogReads {
   readonly #table: LogTable

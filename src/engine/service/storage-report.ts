@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the engine says of its logs to those who look after it.
 import type { LogDescription, LogId, Position, StorageModel, StorageType } from '#contract/client/engine-client'
+import type { DamagedRange } from '../log/care/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
 import type { ReadPlan } from '../log/read/catch-up.ts'
-import type { DamagedRange } from '../log/care/scrubber.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { Upkeep } from './care/upkeep.ts'
 

@@ -2,12 +2,12 @@
 // What the logs of each storage type have in common.
 import type { NodeId } from '#base/port/peer-transport'
 import type { StorageType } from '#contract/client/engine-client'
+import type { Unpacker } from '../log/read/unpacker.ts'
 import { ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
 import { ReferenceBuilder } from '../log/store/reference-builder.ts'
 import type { CommitListener, StripeShare } from '../log/stripe-machine.ts'
 import { TailBudget } from '../log/tail.ts'
-import type { Unpacker } from '../log/read/unpacker.ts'
 import { createEvictionCounter, createStripeMetrics } from './engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
 

@@ -7,16 +7,16 @@
 //
 // In a cluster every broker knows all that wait, and the node that leads their data group publishes them.
 import { must } from '#base/assert'
+import { Heap } from '#base/collection/heap'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Heap } from '#base/collection/heap'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Probe } from '#base/port/probe'
+import type { DelayedWatch, StateFollower } from '#contract/client/cluster/state-watch'
 import type { DelayedClient, DelayedEntry, DelayedKey, DelayedMessage } from '#contract/client/delayed-client'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
-import type { DelayedWatch, StateFollower } from '#contract/client/cluster/state-watch'
 import type { ShardRouter } from '../directory/shard-router.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { Duty } from '../nodes/duty.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The shared groups of this broker: which there are, which of them meta remembers, and what their members leave behind (D11).
 import { must } from '#base/assert'
+import { lowest } from '#base/collection/lowest'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { lowest } from '#base/collection/lowest'
 import type { Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Random } from '#base/port/random'

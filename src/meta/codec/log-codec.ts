@@ -8,8 +8,8 @@
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { StorageType } from '#contract/client/engine-client'
 import type { LogReplication } from '#contract/client/cluster/log-catalogue'
+import type { StorageType } from '#contract/client/engine-client'
 import { FieldReader } from './field-reader.ts'
 import { FieldWriter } from './field-writer.ts'
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The administration of groups as one other node offers it.
 import type { NodeId } from '#base/port/peer-transport'
-import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
 import type { RpcClient } from '#contract/client/cluster/rpc'
+import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
 import * as wire from '../wire/admin-wire.ts'
 
 /** A change waits for a majority, and a transfer for an election. */

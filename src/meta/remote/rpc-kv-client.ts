@@ -3,6 +3,7 @@
 import { assert } from '#base/assert'
 import { isPlatformError, type PlatformError } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
+import type { RpcClient, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 import type {
   KvCallOptions,
   KvClient,
@@ -17,7 +18,6 @@ import type {
   KvWatchRequest,
   KvWriteOptions,
 } from '#contract/client/kv-client'
-import type { RpcClient, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 import { KvWrites } from '../kv/kv-writes.ts'
 import * as wire from '../wire/kv-wire.ts'
 

@@ -10,8 +10,8 @@ import { checkName, compareSuffix, delayedKeyOf, EPOCH_ITEM, keyAfter, rangeOf, 
 import { forgetDelayed, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed } from '../command/delayed-command.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
-import type { WatchedTable } from './state-watch-service.ts'
 import type { VersionGate } from './member/version-gate.ts'
+import type { WatchedTable } from './state-watch-service.ts'
 
 export class DelayedService implements DelayedClient {
   readonly #groups: readonly GroupClient[]

@@ -11,9 +11,9 @@ import type { Counter } from '#base/port/metrics'
 import type { AppliedSignal } from '../applied-signal.ts'
 import { GroupKeys } from '../codec/key.ts'
 import { type Command, encodeEntry, type RawCommand } from '../command/command.ts'
+import type { VersionGate } from './member/version-gate.ts'
 import type { ProposalWaiter, Proposer } from './proposer.ts'
 import { ReplicaReads } from './replica-reads.ts'
-import type { VersionGate } from './member/version-gate.ts'
 
 /** An entry is closed at this size: it is applied in one go, which must not hold the loop for long (D13). */
 const ENTRY_BYTES = 1 << 18

@@ -8,8 +8,9 @@ import { LoopShare } from '#base/pace/loop-share'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { KvClient } from '#contract/client/kv-client'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
+import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
+import type { KvClient } from '#contract/client/kv-client'
 import type {
   CloseSessionRequest,
   Displace,
@@ -23,7 +24,6 @@ import type {
   SessionWrite,
   StoredSession,
 } from '#contract/client/meta-client'
-import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#contract/record/session'
 import { topicSettingsRoutes } from '../admin/topic-settings-admin.ts'
@@ -47,12 +47,12 @@ import { LogCatalogueService } from './log-catalogue-service.ts'
 import { LogDirectoryService } from './log-directory-service.ts'
 import { MemberService } from './member/member-service.ts'
 import { NodeService } from './member/node-service.ts'
+import { VersionGate } from './member/version-gate.ts'
 import type { Proposer } from './proposer.ts'
 import { RetainedService } from './retained-service.ts'
 import { SessionService, sessionTable } from './session-service.ts'
 import { StateWatchService } from './state-watch-service.ts'
 import { TopicSettingsService } from './topic-settings-service.ts'
-import { VersionGate } from './member/version-gate.ts'
 
 /** Between two collections of expired retained messages and of what ended sessions have left. The first one is this long after the start: by then what a crash left open has been written. */
 const COLLECT_INTERVAL_MS = 600_000

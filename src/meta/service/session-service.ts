@@ -35,9 +35,9 @@ import { type CursorSave, claimCursors, forgetCursors, saveCursors } from '../co
 import * as command from '../command/session-command.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
+import type { VersionGate } from './member/version-gate.ts'
 import type { WatchedTable } from './state-watch-service.ts'
 import { readSession, readSharedMembers } from './stored-sessions.ts'
-import type { VersionGate } from './member/version-gate.ts'
 
 /** Sessions in one command that saves or forgets cursors: bounds the size of a command. */
 const COMMAND_SESSIONS_MAX = 256

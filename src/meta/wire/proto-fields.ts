@@ -2,9 +2,9 @@
 // Fields of protocol buffers, as far as contract/proto/meta.proto uses them: varints, and bytes after their length.
 // https://protobuf.dev/programming-guides/encoding/
 import { assert } from '#base/assert'
+import { writeVarint } from '#base/binary/varint'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { writeVarint } from '#base/binary/varint'
 
 const WIRE_VARINT = 0
 const WIRE_FIXED64 = 1

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A leader that stops lets another voter lead, so that nobody has to miss it first.
 import { ERROR_CODES } from '#base/error-code'
-import type { Conditions } from '../waiting/conditions.ts'
 import type { GroupId, NodeId } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
 import { groupError, groupRefusal } from '../refusal.ts'
+import type { Conditions } from '../waiting/conditions.ts'
 
 export interface Ticks {
   /** So far. */

@@ -3,8 +3,8 @@
 // A node that is not to lead gives all of it away.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
-import type { Ports } from '#base/port/ports'
 import { Rounds } from '#base/pace/rounds'
+import type { Ports } from '#base/port/ports'
 import type { GroupId, NodeId } from '../core/message.ts'
 import type { GroupStatus, RaftGroup } from '../raft-group.ts'
 

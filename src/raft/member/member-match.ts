@@ -2,12 +2,12 @@
 // Sees to the members of groups that no operator changes: the leader of each brings in who is missing, lets go who has left, and gives votes to those who are to have them.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
-import type { Ports } from '#base/port/ports'
 import { Rounds } from '#base/pace/rounds'
+import type { Ports } from '#base/port/ports'
 import type { ConfChange, ConfOperation } from '../core/conf-change.ts'
 import type { ConfState, GroupId, LogIndex, NodeId } from '../core/message.ts'
-import { ALL_WHOLE, holdingTowards, type ReplicaHolding, type ReplicaHoldings } from './holding-match.ts'
 import type { RaftGroup } from '../raft-group.ts'
+import { ALL_WHOLE, holdingTowards, type ReplicaHolding, type ReplicaHoldings } from './holding-match.ts'
 
 const ROUND_MS = 1_000
 /** Groups that are changed at a time: their writes share fsyncs. */

@@ -2,8 +2,8 @@
 // A snapshot on its way into a group: first the state machine takes it over, then the log is told to begin there. A crash in between begins the
 // installation again (R41).
 import type { Applier } from '../applier.ts'
-import type { Conditions } from '../waiting/conditions.ts'
 import type { Ready } from '../core/ready.ts'
+import type { Conditions } from '../waiting/conditions.ts'
 import type { PeerLink } from './group-peers.ts'
 
 export interface InstallationOptions {

@@ -3,8 +3,8 @@
 import { constants, promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import { isPlatformError } from '#base/error'
-import type { DirectoryEntry, FileFacts, OutsideDirectory } from '#base/port/backends'
 import type { Slots } from '#base/pace/slots'
+import type { DirectoryEntry, FileFacts, OutsideDirectory } from '#base/port/backends'
 import { fileError } from '../file/file-error.ts'
 import { NodeFile } from '../file/node-file.ts'
 

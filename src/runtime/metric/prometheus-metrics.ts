@@ -4,9 +4,9 @@
 import * as prometheus from 'prom-client'
 import { assert } from '#base/assert'
 import type { Counter, Histogram, LabelledValue, Metrics } from '#base/port/metrics'
+import { openDescriptors } from '../descriptors.ts'
 import { exposeActiveResources } from './active-resources.ts'
 import { HistogramFamily } from './bucket-histogram.ts'
-import { openDescriptors } from '../descriptors.ts'
 import { COSTLY_NAMES, FORMER_NAMES } from './metric-names.ts'
 
 type Labels = Readonly<Record<string, string>>

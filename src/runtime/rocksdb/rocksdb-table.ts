@@ -11,9 +11,9 @@
 //   index  := (0 | key length | key | handle)* | restarts; before version 4 the length of the handle is before the key. All numbers are varints.
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
+import { crc32c } from '#base/binary/crc32c'
 import { Output } from '#base/compression/output'
 import { decodeSnappyBlock } from '#base/compression/snappy-block'
-import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
 import { storeDamaged } from './rocksdb-error.ts'
 

@@ -6,12 +6,12 @@ import { joinAddress } from '#base/address'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
+import { WebSocketFront } from '../web-socket/web-socket-front.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
 import { HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
 import { SocketChannel } from './socket-channel.ts'
 import type { SocketCount } from './socket-count.ts'
 import { TlsFront } from './tls-front.ts'
-import { WebSocketFront } from '../web-socket/web-socket-front.ts'
 
 /** Connections in a handshake, beside those that the owner keeps open. */
 const HANDSHAKES_MAX = 4096

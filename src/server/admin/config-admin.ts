@@ -2,8 +2,8 @@
 // Routes for the configuration: what is in effect on a node, and what is set at run time for all of them.
 import { z } from 'zod'
 import { problemsOf } from '#base/config/load'
-import type { EffectiveSetting } from '#base/config/text/render'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
+import type { EffectiveSetting } from '#base/config/text/render'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, type FieldProblem, JSON_VALUE, RequestProblem, route, TIME } from '#contract/http/route'

@@ -3,18 +3,18 @@
 import type { Metrics } from '#base/port/metrics'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import { Certificates } from './trust/certificates.ts'
 import { GrpcClient } from './grpc-client.ts'
 import { GrpcMetrics } from './grpc-metrics.ts'
 import type { ClusterProtection } from './grpc-options.ts'
 import { GrpcPool, type PoolPorts } from './grpc-pool.ts'
 import { GrpcServer, type GrpcServerOptions } from './grpc-server.ts'
 import { GrpcTransport } from './grpc-transport.ts'
+import { Certificates } from './trust/certificates.ts'
 import { JoinOffice } from './trust/join-office.ts'
 import type { KnownPeers } from './trust/known-peers.ts'
 import { type NodeIdentity, PeerRegistry } from './trust/peer-registry.ts'
-import { PROTOCOL } from './wire/protocol-version.ts'
 import { Reception } from './trust/reception.ts'
+import { PROTOCOL } from './wire/protocol-version.ts'
 
 export interface ClusterGrpc {
   /** A component, and where services are registered. */

@@ -4,7 +4,16 @@ import { assert } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { Answers, AskOptions, EveryNode, Feed, FeedOfNodes, NodePart, PartOfNodes, Questions } from '#contract/client/cluster/every-node'
+import type {
+  Answers,
+  AskOptions,
+  EveryNode,
+  Feed,
+  FeedOfNodes,
+  NodePart,
+  PartOfNodes,
+  Questions,
+} from '#contract/client/cluster/every-node'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import { RequestProblem } from '#contract/http/route'
 import { JoinedFeed, serveFeed } from './joined-feed.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Signed requests to one bucket.
 import type { PlatformError } from '#base/error'
+import { Slots } from '#base/pace/slots'
 import type { WebAnswer, WebClient } from '#base/port/backends'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
-import { Slots } from '#base/pace/slots'
 import type { BackendGround, Place } from '../backend.ts'
 import { refusalOf } from './refusal.ts'
 

@@ -118,7 +118,9 @@ base = "dc=example"
 
   test('the Debian package has the program, its service and a configuration that stays', (context) => {
     if (spawnSync('dpkg-deb', ['--version']).error !== undefined) return context.skip('there is no dpkg-deb here')
-    const { version } = JSON.parse(readFileSync(new URL('../../../../package.json', import.meta.url), 'utf8')) as { readonly version: string }
+    const { version } = JSON.parse(readFileSync(new URL('../../../../package.json', import.meta.url), 'utf8')) as {
+      readonly version: string
+    }
     const unpacked = join(made, 'unpacked')
     const [file = ''] = execFileSync('sh', ['-c', `ls ${made}/*.deb`], { encoding: 'utf8' }).split('\n')
     execFileSync('dpkg-deb', ['--raw-extract', file, unpacked])

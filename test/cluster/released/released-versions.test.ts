@@ -4,11 +4,11 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { untilMetric } from '../process-figures.ts'
+import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { RELEASED_COMMITS } from './commits.ts'
 import { kafkaStates, readViews, VIEW_TABLES } from './kafka-states.ts'
 import { buildReleased } from './program.ts'
 import { storedStates, topicTables } from './stored-states.ts'
-import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 /** Small files, so that a log has several. */
 const SETTINGS = ['engine.segment_bytes=1MiB', 'engine.retention.check_interval=1s']

@@ -10,8 +10,8 @@ import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#bas
 import type { Ports } from '#base/port/ports'
 import { PeerFile } from '#server'
 import { openIdentity } from '../../../roles/cluster/identity.ts'
-import { decodeHello, encodeHello } from '../../../src/server/grpc/wire/peer-codec.ts'
 import { isDiskLost, PeerRegistry, type RefusalReason, refusal } from '../../../src/server/grpc/trust/peer-registry.ts'
+import { decodeHello, encodeHello } from '../../../src/server/grpc/wire/peer-codec.ts'
 import { SimFailure } from '../world.ts'
 
 /** What follows is a hello and a frame; or, as JSON, why the receiver is not talked to. */

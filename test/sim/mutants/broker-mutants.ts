@@ -130,7 +130,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     story: 'published by a takeover',
     name: 'a-message-follows-the-will-of-its-connection',
     rule: 'Q13',
-    file: 'src/engine/log/late-for-will.js',
+    file: 'src/engine/log/append/late-for-will.js',
     from: 'if (!batch.hasBeforeWill)',
     to: 'if (true)',
   },

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Groups of logs that come and go, and the catalogue of them: each call waits or fails when the test says so, and what is on the "disk" outlives the node.
 import type { PlatformError } from '#base/error'
-import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
+import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { LogGroups, OpenedGroup, SharedGroup } from '#engine'
 import type { Entry, StateMachine } from '#raft'
 import { ManualGroup } from './manual-group.ts'

@@ -2,11 +2,11 @@
 // What must hold in the [[archive]] tables, and between them and the topics that name them.
 import { isLinkLocal } from '../../ip-network.ts'
 import { SECRET_REFERENCE } from '../../text/secret-reference.ts'
+import type { Conflict } from '../problem.ts'
+import { type Config, rowPath, snakeCase } from '../schema.ts'
 import type { ArchiveType } from '../section/archive-schema.ts'
 import { nearest } from '../text/nearest.ts'
-import type { Conflict } from '../problem.ts'
 import { repetitionsOf } from './repetition.ts'
-import { type Config, rowPath, snakeCase } from '../schema.ts'
 
 /** One table of [[archive]]: durations in milliseconds, sizes in bytes. */
 export type ArchiveRow = Config['archive'][number]

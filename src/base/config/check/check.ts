@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // What must hold between keys. Each rule names the key that the reader should change.
-import { checkArchives } from './archive-check.ts'
+
 import { checkOrders, checkSources } from '../authentication.ts'
+import type { Conflict } from '../problem.ts'
+import { type Config, rowPath } from '../schema.ts'
+import { formatSize } from '../text/size.ts'
+import { checkArchives } from './archive-check.ts'
 import { checkCluster } from './cluster-check.ts'
 import { checkListeners } from './listener-check.ts'
 import { checkMessages } from './message-check.ts'
 import { checkPorts } from './port-check.ts'
-import type { Conflict } from '../problem.ts'
 import { repetitionsOf } from './repetition.ts'
-import { type Config, rowPath } from '../schema.ts'
 import { checkSecurity } from './security-check.ts'
-import { formatSize } from '../text/size.ts'
 
 /** Between keys, and between keys and lists. `isSet` tells whether a key was given a value, instead of having its default. */
 export function checkRelations(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {

@@ -2,9 +2,9 @@
 // What must hold between the keys of a cluster.
 import { isLoopback } from '../../address.ts'
 import { onlyServesClients } from '../../broker-node.ts'
-import { formatDuration } from '../text/duration.ts'
 import type { Conflict } from '../problem.ts'
 import type { Config } from '../schema.ts'
+import { formatDuration } from '../text/duration.ts'
 
 /** Elections must not be caused by a beat or two that are late (R16). */
 const HEARTBEATS_IN_ELECTION_TIMEOUT = 10

@@ -2,8 +2,8 @@
 // What must hold between the keys of [security].
 import { userNameOf } from '../../text/saslprep.ts'
 import type { Conflict } from '../problem.ts'
-import { repetitionsOf } from './repetition.ts'
 import { type Config, rowPath } from '../schema.ts'
+import { repetitionsOf } from './repetition.ts'
 
 const USERS = 'security.users'
 const ACL = 'security.acl'

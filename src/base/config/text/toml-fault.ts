@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Why a text is no TOML, told for the person who wrote it. No message repeats a value: the line may hold a password.
 import { habitOf } from './habits.ts'
-import { tomlPlaces } from './toml-lines.ts'
 import { findStray } from './stray-character.ts'
+import { tomlPlaces } from './toml-lines.ts'
 
 export interface TomlFault {
   /** From 1. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The outside sources of the configuration, opened. One that a reload leaves as it is keeps its connections and what it remembers.
 import { type AuthenticationSettings, SOURCE_LISTS } from '#base/config/authentication'
-import { SOURCE_DEFAULTS } from '#base/config/section/authentication-schema'
 import { isSame } from '#base/config/reload'
+import { SOURCE_DEFAULTS } from '#base/config/section/authentication-schema'
 import type { Ports } from '#base/port/ports'
 import type { SourceLimits } from '#base/port/source-client'
 import type { Credentials } from '../authenticator.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes the bytes of a pack from batches of a log, in short steps. `format/pack-directory.ts` has the grammar.
 import { ByteCopier } from '#base/binary/byte-copier'
+import { writeVarint } from '#base/binary/varint'
 import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
-import { writeVarint } from '#base/binary/varint'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { PackFacts } from '../../log/archived/pack.ts'
 import { encodeNames } from './format/column-names.ts'

@@ -2,9 +2,9 @@
 // What a snapshot in an archive has of each log: its series and packs, its trim, its topics and its state, as pairs of the store. No records, and nothing about their writers:
 // sequences and producers of an hour ago would make a new cluster refuse what is new (D-952).
 import { readUint64 } from '#base/binary/bytes'
+import { pagesOf } from '#base/collection/kv-pages'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { pagesOf } from '#base/collection/kv-pages'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archived/archive-keys.ts'

@@ -4,9 +4,10 @@ import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
+import type { ArchiveChange } from '../archived/series.ts'
+import type { HoldingChange } from '../replica/holding-table.ts'
 import type { ProposalWaiter } from './append.ts'
 import type { Fence } from './append-number.ts'
-import type { ArchiveChange } from '../archived/series.ts'
 import {
   encodeArchiveChange,
   encodeFence,
@@ -17,7 +18,6 @@ import {
   encodeTrim,
   type Release,
 } from './control-record.ts'
-import type { HoldingChange } from '../replica/holding-table.ts'
 
 interface WaitingRelease extends Release {
   readonly resolve: (known: boolean) => void

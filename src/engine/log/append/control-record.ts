@@ -19,10 +19,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
 import { BATCH_MAGIC } from '#contract/record/record-batch'
-import type { EntryNumber, Fence } from './append-number.ts'
 import { parseJson } from '../archived/archive-keys.ts'
 import type { ArchiveChange } from '../archived/series.ts'
 import { HOLDINGS, type HoldingChange } from '../replica/holding-table.ts'
+import type { EntryNumber, Fence } from './append-number.ts'
 
 const CONTROL_MAGIC = 0x524d5143 // 'RMQC'
 const CONTROL_VERSION = 1

@@ -5,13 +5,13 @@ import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
-import { damagedRuns, type EntrySurvey, partsOf, type SurveyedBatch, surveyEntries } from './chunk-survey.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import { ReferenceBuilder } from '../store/reference-builder.ts'
-import type { RunRemoval } from './run-removal.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import type { Topic } from '../topic/topic.ts'
+import { damagedRuns, type EntrySurvey, partsOf, type SurveyedBatch, surveyEntries } from './chunk-survey.ts'
+import type { RunRemoval } from './run-removal.ts'
 
 const CHUNKS_STEP = 64
 

@@ -10,9 +10,9 @@ import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Pace } from '#raft'
-import { type DamagedPart, damagedEntries, damagedRuns } from './chunk-survey.ts'
 import { type Chunk, isRecordKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
+import { type DamagedPart, damagedEntries, damagedRuns } from './chunk-survey.ts'
 
 /** Between two rounds. */
 const ROUND_MS = 60_000

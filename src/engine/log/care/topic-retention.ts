@@ -5,10 +5,10 @@ import { must } from '#base/assert'
 import { FilterList } from '#base/collection/filter-list'
 import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
-import type { RunRemoval } from './run-removal.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from '../topic/topic.ts'
 import { sharesOf } from '../topic/topic-share.ts'
+import type { RunRemoval } from './run-removal.ts'
 
 /** Chunks looked at in one step. */
 const CHUNKS_STEP = 64

@@ -2,9 +2,9 @@
 // Finds the place of a time in a log. Append times never fall within a log, so halving does: about log2 of the records that are kept, in reads of one chunk.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
-import type { ReadableLog } from './catch-up.ts'
 import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import type { Tail } from '../tail.ts'
+import type { ReadableLog } from './catch-up.ts'
 
 /**
  * Where to begin to read in order to miss no record appended at or after `timeMs`. A chunk has the time of its first batch only, so up to

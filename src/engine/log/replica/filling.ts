@@ -5,15 +5,15 @@ import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { LogId, Position, ReadResult } from '#contract/client/engine-client'
 import { RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { ChunkBuilder } from '../store/chunk-builder.ts'
 import { FilterSet } from '../read/filter-set.ts'
-import type { PartialReplica } from './holding-table.ts'
+import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
+import { ChunkBuilder } from '../store/chunk-builder.ts'
 import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRecordKey, removalOf } from '../store/key-layout.ts'
 import { addRecordKeys } from '../store/record-keys.ts'
-import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
 import { encodeHeld } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from '../topic/topic.ts'
+import type { PartialReplica } from './holding-table.ts'
 
 const PAGE_BYTES = 1024 * 1024
 /** Where these records were in the Raft log is not known here. They are older than all that are in it. */

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the last record of a log whose topic matches a filter. The dictionary tells about where it is, since a topic's last position there is that of a whole batch or chunk; the
 // records themselves tell exactly.
+
+import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
-import { inTurns } from '#base/pace/turns'
 import type { Position, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../read/filter-set.ts'

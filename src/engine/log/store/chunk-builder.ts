@@ -5,8 +5,8 @@ import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
-import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
 import type { Topic } from '../topic/topic.ts'
+import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
 
 /** A chunk is closed when it has this many bytes. A larger batch is a chunk of its own. */
 const CHUNK_BYTES = 64 * 1024

@@ -3,15 +3,15 @@
 // entries, what has little of it by pieces.
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
+import { PieceRuns, type TopicPart } from '../read/piece-runs.ts'
+import type { Topic } from '../topic/topic.ts'
+import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { EntryBatches } from './entry-batches.ts'
 import { type Chunk, damaged } from './key-layout.ts'
 import { ListedRecords } from './listed-records.ts'
-import { PieceRuns, type TopicPart } from '../read/piece-runs.ts'
 import type { Reference } from './reference.ts'
 import type { StoredLog } from './stored-log.ts'
 import type { RecordSet, StoredRecords, TopicReader } from './stored-records.ts'
-import type { Topic } from '../topic/topic.ts'
-import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 
 /** References read at first, over all topics, and then in a page of one topic; at least one of each. */
 const FIRST_COUNT = 4

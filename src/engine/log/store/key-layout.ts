@@ -36,8 +36,8 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { HOLDINGS, type PartialReplica } from '../replica/holding-table.ts'
 import type { Writer, WrittenPlace } from '../append/writer-table.ts'
+import { HOLDINGS, type PartialReplica } from '../replica/holding-table.ts'
 
 /** Raised with each change of any value, so that a store of another version is refused at the start and not when it is read. */
 const STATE_VERSION = 3

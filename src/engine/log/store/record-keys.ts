@@ -4,8 +4,8 @@ import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { KvOperation } from '#base/port/kv'
 import { ATTRIBUTE, type RecordBatch, type RecordCursor } from '#contract/record/record-batch'
-import type { LogKeys } from './key-layout.ts'
 import type { Topic } from '../topic/topic.ts'
+import type { LogKeys } from './key-layout.ts'
 
 const NOTHING = Buffer.alloc(0)
 

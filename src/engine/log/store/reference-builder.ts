@@ -5,10 +5,10 @@ import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { SpanCursor } from '#contract/record/span-cursor'
+import type { Topic } from '../topic/topic.ts'
 import { CHUNK_SPAN_MS_MAX, type ChunkWriter } from './chunk-builder.ts'
 import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
 import { ReferenceWriter } from './reference.ts'
-import type { Topic } from '../topic/topic.ts'
 
 /** A chunk is closed when its batches have this many bytes: a reader without a topic goes through all of them. */
 const CHUNK_BYTES = 128 * 1024

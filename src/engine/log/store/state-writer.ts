@@ -7,12 +7,12 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { WriterTable } from '../append/writer-table.ts'
+import type { Topic } from '../topic/topic.ts'
+import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { ChunkWriter } from './chunk-builder.ts'
 import { encodeState, encodeTopic, encodeWriter, type LogKeys, type StoredState } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
-import type { Topic } from '../topic/topic.ts'
-import type { TopicDictionary } from '../topic/topic-dictionary.ts'
-import type { WriterTable } from '../append/writer-table.ts'
 
 /** How long applied batches wait for company. */
 const LINGER_MS = 20

@@ -6,6 +6,8 @@ import { crc32c } from '#base/binary/crc32c'
 import type { Kv, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
+import { decodeProducer, type Producer } from '../append/producer-table.ts'
+import type { Writer } from '../append/writer-table.ts'
 import { ArchiveKeys } from '../archived/archive-keys.ts'
 import type { PartialReplica } from '../replica/holding-table.ts'
 import {
@@ -23,9 +25,7 @@ import {
   sequenceOf,
   topicNameOf,
 } from './key-layout.ts'
-import { decodeProducer, type Producer } from '../append/producer-table.ts'
 import { decodeReference, type Reference } from './reference.ts'
-import type { Writer } from '../append/writer-table.ts'
 
 const PAGE_COUNT = 1000
 

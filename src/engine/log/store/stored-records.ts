@@ -3,10 +3,10 @@
 // keep them beside the chunks, those of type segment in the Raft log (entry-records.ts).
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { TopicRuns } from '../read/topic-runs.ts'
+import type { Topic } from '../topic/topic.ts'
 import { type Chunk, damaged } from './key-layout.ts'
 import type { StoredLog } from './stored-log.ts'
-import type { Topic } from '../topic/topic.ts'
-import { TopicRuns } from '../read/topic-runs.ts'
 
 /** Batches that begin at one position: to be merged. They may hold more than was asked for. */
 export type RecordSet = readonly RecordBatch[]

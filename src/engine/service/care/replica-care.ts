@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Does what the leaders of the logs have said of the replicas of this node: one that is to have the newest records only lets go of the others, and one that is to be whole gets what it lacks.
 import { isPlatformError, messageOf } from '#base/error'
+import { Rounds } from '#base/pace/rounds'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { Rounds } from '#base/pace/rounds'
 import type { LogId } from '#contract/client/engine-client'
 import { Filling, type WholeReplica } from '../../log/replica/filling.ts'
 import type { PartialReplica } from '../../log/replica/holding-table.ts'

@@ -4,9 +4,9 @@ import { FilterList } from '#base/collection/filter-list'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { Retention, type RetentionLimits } from '../../log/care/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../../log/care/segment-retention.ts'
+import type { TopicLimits } from '../../log/care/topic-retention.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import type { TopicLimits } from '../../log/care/topic-retention.ts'
 import type { RetentionRound } from './upkeep.ts'
 
 /** Logs in memory are bounded together, not each by retention. */

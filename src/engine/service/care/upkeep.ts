@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The care of stored logs, one piece of work at a time: retention of logs and of topics, removal of topics and of what is damaged, and the scrubber beside them.
+
+import { FilterList } from '#base/collection/filter-list'
 import type { Config } from '#base/config/schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { FilterList } from '#base/collection/filter-list'
 import type { Metrics } from '#base/port/metrics'
 import type { LogId, Position, ReadRequest, StorageType } from '#contract/client/engine-client'
-import { type BlockedReader, BlockedReaders } from '../../log/read/blocked-readers.ts'
 import { DamageRemoval } from '../../log/care/damage-removal.ts'
 import { RunRemoval } from '../../log/care/run-removal.ts'
 import { type ScrubbedPlaces, Scrubber, type ScrubberPorts } from '../../log/care/scrubber.ts'
+import { type TopicLimits, TopicRetention } from '../../log/care/topic-retention.ts'
+import { type BlockedReader, BlockedReaders } from '../../log/read/blocked-readers.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import { type TopicLimits, TopicRetention } from '../../log/care/topic-retention.ts'
 import { createScrubberMetrics, registerDamageGauges, registerIndexGauges } from '../engine-metrics.ts'
 
 /** What is kept of single topics, out of `[[topic]]`. A table without limits shields the topics that match it from those that follow; so does one with an archive, whose messages go once they are there. */

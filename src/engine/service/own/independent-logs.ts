@@ -7,14 +7,14 @@ import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
-import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
+import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
-import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
+import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 
 export interface IndependentLogsPorts {
   readonly kv: Kv

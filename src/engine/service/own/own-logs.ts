@@ -6,8 +6,8 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers, StateMachine } from '#raft'
 import type { ReplicaGroup } from '../../cluster/replicas.ts'
 import type { Proposer } from '../../log/append/append.ts'
-import type { EntryReader } from '../../log/store/entry-batches.ts'
 import type { SegmentStore } from '../../log/care/segment-retention.ts'
+import type { EntryReader } from '../../log/store/entry-batches.ts'
 import type { Stripe } from '../../log/stripe.ts'
 
 export interface OwnLogs {

@@ -4,19 +4,19 @@
 // is struck out (R50).
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import type { CataloguedLog, LogDirectory, LogFollower } from '#contract/client/cluster/log-catalogue'
+import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import { WaitingAppends } from '../../log/append/waiting-appends.ts'
 import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
 import type { Stripe } from '../../log/stripe.ts'
-import { WaitingAppends } from '../../log/append/waiting-appends.ts'
-import type { IndependentLogsPorts } from './independent-logs.ts'
-import { stripeNamed } from './late-stripe.ts'
 import type { LogTable } from '../log-table.ts'
-import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { STRIPE_REPLICAS } from '../replica-counts.ts'
+import type { IndependentLogsPorts } from './independent-logs.ts'
+import { stripeNamed } from './late-stripe.ts'
+import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 
 export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory

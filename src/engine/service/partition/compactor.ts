@@ -4,10 +4,10 @@
 import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import { LogCompaction } from '../../log/compaction/log-compaction.ts'
-import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
-import type { EnginePorts } from '../engine-options.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { Upkeep } from '../care/upkeep.ts'
+import type { EnginePorts } from '../engine-options.ts'
 import type { PartitionCare } from './partition-care.ts'
 
 export class Compactor {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The stream to another broker that hands out groups with members here. All its groups are on it.
 import type { Clock } from '#base/port/clock'
-import type { LogId, Position } from '#contract/client/engine-client'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
+import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { HeldRecord } from '../held-record.ts'
 import type { Desk, MemberSeat } from './desk.ts'

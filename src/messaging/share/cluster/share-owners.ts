@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which broker hands out each shared group: the owner of its record. Every node follows the records; who takes one over does it by one compare-and-set.
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
-import type { MetaClient } from '#contract/client/meta-client'
 import type { StateFollower } from '#contract/client/cluster/state-watch'
+import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
 import type { OpenedRecord } from '../share-groups.ts'
 

@@ -2,8 +2,8 @@
 // The key-value store of this node as a service for others.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvClient } from '#contract/client/kv-client'
 import type { RpcService, RpcSink, RpcSource, UnaryHandler } from '#contract/client/cluster/rpc'
+import type { KvClient } from '#contract/client/kv-client'
 import * as wire from '../../wire/kv-wire.ts'
 
 export function kvRpcService(kv: KvClient): RpcService {

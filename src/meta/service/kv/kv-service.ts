@@ -2,9 +2,9 @@
 // The key-value store of the cluster on a node that has a replica of it. Writes and linearizable reads may be asked for on any such node; stale reads
 // and watches are answered from what this one has applied.
 
-import { within } from '#base/pace/deadline'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { within } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import {

@@ -3,8 +3,8 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
+import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
 import * as wire from '../../wire/admin-wire.ts'
 
 /** What is administered: a Raft group, as far as that takes. */

@@ -2,8 +2,8 @@
 // DescribeAcls: shows superusers the access rules that can be said in Kafka's terms. Their order, and rules with other conditions, are lost in it (D-855).
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { RuleRow } from '#base/config/security-table'
-import type { Clock } from '#base/port/clock'
 import { inTurns } from '#base/pace/turns'
+import type { Clock } from '#base/port/clock'
 import { api, type RequestOf } from '../codec/api.ts'
 import { int8, int16, int32, list, nullableString, string } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates, grows, alters and removes topics, for Kafka clients and for operators alike. Checks come in the order in which Kafka makes them; rights are the caller's business.
-import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+
 import type { Config } from '#base/config/schema'
+import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'

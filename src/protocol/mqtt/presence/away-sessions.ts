@@ -8,15 +8,15 @@
 // In a cluster every broker knows all sessions that are away, whoever has closed them. What is due at once is settled by the broker that has closed the session. All else, and what that
 // broker has left undone, is settled by the node that leads the data group of the session. Two that try all the same append under one sequence.
 
-import { isPlatformError, messageOf } from '#base/error'
 import { Heap } from '#base/collection/heap'
+import { isPlatformError, messageOf } from '#base/error'
 import { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { BrokerEvents } from '#broker'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
-import type { MetaClient } from '#contract/client/meta-client'
 import type { SessionWatch, StateFollower } from '#contract/client/cluster/state-watch'
+import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT, type Will } from '#contract/record/session'
 import { Duty, type ShardStore, type ShareRegistry } from '#messaging'
 import type { WillPublisher } from './will.ts'

@@ -3,9 +3,9 @@
 import { errorOf, isPlatformError } from '#base/error'
 import type { Logger } from '#base/port/logger'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
-import type { Displace } from '#contract/client/meta-client'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
+import type { Displace } from '#contract/client/meta-client'
 import type { BrokerIdentity } from '#contract/record/session'
 
 /** What the broker of a cluster is given, and a single node is not. */

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The file in which a node remembers its peers' disks and addresses, and counts its own starts. Two lines, as the identity has: JSON {"version", "boot",
 // "disks", "addresses"} and the CRC-32C of the first in hexadecimal. It is replaced as a whole: written beside its place, synced, renamed.
-import { isBrokerNode } from '#base/broker-node'
+
 import { crc32c } from '#base/binary/crc32c'
+import { isBrokerNode } from '#base/broker-node'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -7,9 +7,9 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import { replacementOf } from '#base/replacement'
-import type { KnownPeers } from './known-peers.ts'
 import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
+import type { KnownPeers } from './known-peers.ts'
 
 export interface NodeIdentity {
   readonly clusterName: string

@@ -2,9 +2,9 @@
 // The part of the Protocol Buffers encoding that peer.proto needs: tags of one byte, varints, 32-bit words, and lengths with bytes.
 
 import { assert } from '#base/assert'
+import { SEVEN_BITS, varintBytes, writeVarint } from '#base/binary/varint'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { SEVEN_BITS, varintBytes, writeVarint } from '#base/binary/varint'
 
 const VARINT = 0
 const LENGTH_DELIMITED = 2

@@ -5,8 +5,8 @@ import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import type { ClusterTls } from '../trust/certificates.ts'
 import { certificateName } from '../grpc-options.ts'
+import type { ClusterTls } from '../trust/certificates.ts'
 import { encodeGreeting, MARK, TAKEN, TICKET_BYTES } from './socket-codec.ts'
 
 /** For a greeting, and for its answer. */

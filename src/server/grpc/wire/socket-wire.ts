@@ -7,8 +7,8 @@ import type { Clock, Timer } from '#base/port/clock'
 import { NO_BYTES } from '../grpc-call.ts'
 import { WINDOW_BYTES } from '../grpc-options.ts'
 import { malformed } from './proto-bytes.ts'
-import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
 import { ElementReader, encodeElement, encodeHeader, KIND } from './socket-codec.ts'
+import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
 import type { CallerWire, ServedWire, WireListener } from './wire.ts'
 
 /** Each side says something between two looks. Looks are counted, not time: a pause of this process is no silence of the other one. */

@@ -5,11 +5,11 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { environmentName } from '#base/config/environment'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { nearest } from '#base/config/text/nearest'
 import { formatProblem } from '#base/config/problem'
-import { renderEffective } from '#base/config/text/render'
 import { type Config, keysOf, SCHEMA, tablesOf } from '#base/config/schema'
+import { nearest } from '#base/config/text/nearest'
 import { spelling } from '#base/config/text/plain'
+import { renderEffective } from '#base/config/text/render'
 
 const file = (text: string) => ({ name: 'c.toml', text, table: parse(text) })
 

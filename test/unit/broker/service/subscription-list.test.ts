@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { StoredSession } from '#contract/client/meta-client'
 import type { SubscriptionFilter, SubscriptionPlace } from '#contract/client/directory/subscription-directory'
+import type { StoredSession } from '#contract/client/meta-client'
 import type { SessionKey, Subscription } from '#contract/record/session'
 import { NodeClock } from '#runtime'
 import { AllNodes } from '#server'

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // One log without the service around it, on the fakes of an engine.
 import type { StorageType } from '#contract/client/engine-client'
+import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
 import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
 import { EntryCache } from '../../../../src/engine/log/store/entry-cache.ts'
 import { ReferenceBuilder } from '../../../../src/engine/log/store/reference-builder.ts'
 import { Stripe } from '../../../../src/engine/log/stripe.ts'
 import type { CommitListener, StripeShare } from '../../../../src/engine/log/stripe-machine.ts'
 import { TailBudget } from '../../../../src/engine/log/tail.ts'
-import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
 import { FakeMeta, ManualClock } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
 import { JsonFormat } from '../packed-samples.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a replica of a test cluster is told to keep, and how it gets the records that it lacks.
 import assert from 'node:assert/strict'
-import { Filling, type WholeReplica } from '../../../../src/engine/log/replica/filling.ts'
 import { FilterSet } from '../../../../src/engine/log/read/filter-set.ts'
 import { positionAt } from '../../../../src/engine/log/read/time-index.ts'
+import { Filling, type WholeReplica } from '../../../../src/engine/log/replica/filling.ts'
 import { GROUP, type Replica, type StripeCluster } from './stripe-cluster.ts'
 
 export async function order(cluster: StripeCluster, holding: 'newest' | 'filling', node = 4): Promise<void> {

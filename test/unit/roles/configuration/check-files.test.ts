@@ -8,8 +8,8 @@ import { after, describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
 import { NodeFileReader } from '#runtime'
-import { checkFiles } from '../../../../roles/configuration/check-files.ts'
 import { encodeIdentity } from '../../../../roles/cluster/identity.ts'
+import { checkFiles } from '../../../../roles/configuration/check-files.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'robustmq-check-'))

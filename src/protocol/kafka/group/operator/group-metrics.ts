@@ -3,9 +3,9 @@
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { LoopShare } from '#base/pace/loop-share'
+import { Rounds } from '#base/pace/rounds'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import { Rounds } from '#base/pace/rounds'
 import type { Coordinator } from '../coordinator.ts'
 import type { LagSurvey } from './lag.ts'
 

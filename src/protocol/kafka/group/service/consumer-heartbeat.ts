@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: all that a member of the consumer protocol sends to join, to stay and to leave.
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
-import { LinearRegex } from '#base/text/linear-regex'
 import { inTurns } from '#base/pace/turns'
+import { LinearRegex } from '#base/text/linear-regex'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The settings of topics, groups and brokers as clients are told them, each with where its value comes from.
-import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
+
 import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
+import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { advertisedListeners } from '../../cluster/advertised.ts'
 import { SETTING_TYPE, type SettingType } from './setting-type.ts'
 import { type OwnSettings, TOPIC_SETTINGS } from './topic-settings.ts'

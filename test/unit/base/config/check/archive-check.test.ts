@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
-import { listEffective, renderEffective } from '#base/config/text/render'
 import { findRuntimeKey } from '#base/config/runtime-keys'
+import { listEffective, renderEffective } from '#base/config/text/render'
 import { readTopicTable } from '#base/config/topic-table'
 
 const load = (text: string) => loadConfig({ file: { name: 'c.toml', text, table: parse(text) } })

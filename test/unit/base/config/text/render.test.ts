@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
-import { listEffective, renderEffective, renderReference } from '#base/config/text/render'
 import { keysOf, SCHEMA } from '#base/config/schema'
+import { listEffective, renderEffective, renderReference } from '#base/config/text/render'
 
 const committed = readFileSync(new URL('../../../../../../config.toml', import.meta.url), 'utf8')
 

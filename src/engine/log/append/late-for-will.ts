@@ -2,7 +2,7 @@
 // A client may go on at another node, which publishes its will, while a node that is slow and not fenced still has a message of the earlier connection (D-466).
 import { ATTRIBUTE, type RecordBatch, type RecordCursor } from '#contract/record/record-batch'
 import { willSequenceOf } from '#contract/record/session'
-import type { SequenceTable } from './append/sequence-table.ts'
+import type { SequenceTable } from './sequence-table.ts'
 
 /** Whether the batch has a record that must come before a will which the log has already, committed or on its way. */
 export function isLateForWill(batch: RecordBatch, cursor: RecordCursor, sequences: SequenceTable): boolean {
