@@ -55,7 +55,7 @@ export interface ClusterParts {
   /** Keeps the addresses of the members. Without one a node that starts knows those of its configuration. */
   readonly book?: AddressBook
   /** There when other processes serve the clients of this node. */
-  readonly workers?: { component(bury: (node: number) => Promise<void>): Component }
+  readonly workers?: { readonly isAlone: boolean; component(bury: (node: number) => Promise<void>): Component }
   /** There when this process serves the clients of another one. `isAlone`: all others end with it, so that clients have nobody to go to. */
   readonly worker?: { readonly isAlone: boolean }
   /** In place of the bounds of consensus and its log that production has: the simulator reaches small ones in a short run. */
@@ -97,7 +97,7 @@ export function composeMember(
   const leader = (): number => metadata.group.status().leader
   const time = new TimeCouncil(clock, ports.logger, { server, client }, { self: nodeId, leader, others })
   const { sessionWatch, delayedWatch } = service
-  const side = { standing, sessionWatch, delayedWatch, server, client, others, isAlone: () => worker?.isAlone === true }
+  const side = { standing, sessionWatch, delayedWatch, server, client, others, isAlone: () => (worker ?? workers)?.isAlone === true }
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }

@@ -58,6 +58,11 @@ export class NodeWorkers implements SharedProcess {
     return this.#network
   }
 
+  /** Whether this node and its workers are the whole cluster. */
+  get isAlone(): boolean {
+    return this.#now.running.config.metaAddrs.length === 0
+  }
+
   withMetrics(own: MetricsSource): MetricsSource {
     this.#metrics = new WorkerMetrics(own, () => this.#team?.serving ?? new Map())
     return this.#metrics
@@ -67,7 +72,7 @@ export class NodeWorkers implements SharedProcess {
     const network = must(this.#network, 'the ports are open')
     this.#team = new WorkerTeam(this.#early, network.dealer, {
       count: this.#count,
-      isAlone: this.#now.running.config.metaAddrs.length === 0,
+      isAlone: this.isAlone,
       begin: (follower) => new WorkerProcess(WORKER_OPTION, follower),
       configure: (number, worker) => this.#configure(number, worker),
       bury,

@@ -123,7 +123,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'producer/', mayImport: ['directory/'] },
     { part: 'delivery/', mayImport: [] },
     { part: 'directory/', mayImport: [] },
-    { part: 'nodes/', mayImport: [] },
+    { part: 'nodes/', mayImport: ['directory/'] },
   ],
   connector: [
     { part: 'index.ts', mayImport: ['*'] },

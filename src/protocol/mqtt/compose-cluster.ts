@@ -2,7 +2,16 @@
 // Puts together what only the broker of a cluster has.
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import { LateSequences, SESSION_SERVICE, SessionYields, type ShardStore, yieldService } from '#messaging'
+import {
+  handoverService,
+  LateSequences,
+  SEQUENCE_SERVICE,
+  SESSION_SERVICE,
+  SequenceHandover,
+  SessionYields,
+  type ShardStore,
+  yieldService,
+} from '#messaging'
 import type { SharedPresence } from './presence/away-sessions.ts'
 import { type ClusterSide, Membership } from './presence/membership.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
@@ -25,12 +34,16 @@ export interface ClusterDuties {
 export function composeCluster(
   { clock, crash }: Pick<Ports, 'clock' | 'crash'>,
   logger: Logger,
-  { standing, sessionWatch, client, server }: ClusterSide,
+  { standing, sessionWatch, client, server, others, isAlone }: ClusterSide,
   store: ShardStore,
   duties: ClusterDuties,
 ): ClusterParts {
   const yields = new SessionYields(client, clock, standing)
-  const sequences = new LateSequences(store, clock, logger)
+  const sequences = new LateSequences(store, new SequenceHandover({ client, others, isAlone }), clock, logger)
+  server.register(
+    SEQUENCE_SERVICE,
+    handoverService((releases) => sequences.takeOver(releases)),
+  )
   server.register(
     SESSION_SERVICE,
     yieldService(({ clientId }, epoch) => duties.sessions.displace(clientId, epoch)),

@@ -185,8 +185,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     story: 'a will is late',
     name: 'the-sequence-of-a-will-is-released-at-once',
     rule: 'Q13',
-    file: 'src/messaging/producer/late-sequences.js',
-    from: 'this.#later(() => this.#store.release(publisher, sequence, log));',
+    file: 'src/messaging/nodes/late-sequences.js',
+    from: 'this.#later({ publisher, sequence, log });',
     to: 'await this.#store.release(publisher, sequence, log);',
   },
   {

@@ -248,10 +248,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     return session.disconnectedAtMs + Math.floor(awayMs)
   }
 
-  /**
-   * Whether meta still holds the will of that connection. What this node knows of a cluster may be older, and the log is no guard then: a broker that stops
-   * releases the sequences of its wills at once, just when its clients come here.
-   */
+  /** Whether meta still holds the will of that connection. What this node knows of a cluster may be older than the minute for which the log remembers a will. */
   async #isUnpublished(key: SessionKey, { uid, epoch }: Pick<Session, 'uid' | 'epoch'>): Promise<boolean> {
     if (this.#cluster === undefined) return true
     const session = (await this.#meta.findSession(key))?.session

@@ -6,12 +6,13 @@ import type { Logger } from '#base/port/logger'
 import type { ClusterStanding, StandingFollower } from '#contract/client/cluster/cluster-standing'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Session } from '#contract/record/session'
-import { durableLogsOf, LateSequences, Publisher, ShardRouter } from '#messaging'
+import { durableLogsOf, handoverService, LateSequences, Publisher, SEQUENCE_SERVICE, SequenceHandover, ShardRouter } from '#messaging'
 import type { MetaService } from '#meta'
 import { AwaySessions } from '../../../../../src/protocol/mqtt/presence/away-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
 import { FakeShardStore, payloadOf } from '../../../messaging/shard-store-fake.ts'
 import { CURRENT_PROGRAM, createMetaNode, opening, will } from '../../../meta/meta-node.ts'
+import { RpcMesh } from '../../../meta/rpc-mesh.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
 
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
@@ -45,11 +46,23 @@ class Logs {
   }
 }
 
+function sequencesOf(node: number, store: FakeShardStore, mesh: RpcMesh, clock: ManualClock): LateSequences {
+  const { client, server } = mesh.endpoint(node)
+  const others = (): readonly number[] => [1, 2, 3].filter((other) => other !== node)
+  const sequences = new LateSequences(store, new SequenceHandover({ client, others, isAlone: () => false }), clock, SILENT)
+  server.register(
+    SEQUENCE_SERVICE,
+    handoverService((releases) => sequences.takeOver(releases)),
+  )
+  return sequences
+}
+
 async function createCluster() {
   const node = await createMetaNode({ dataGroups: 2, program: CURRENT_PROGRAM })
   const clock = new ManualClock()
   clock.set(1e12)
   const logs = new Logs()
+  const mesh = new RpcMesh()
   const state = { leader: 1 }
   const fenced: BrokerIdentity[] = []
   const followers: StandingFollower[] = []
@@ -62,7 +75,7 @@ async function createCluster() {
     const store = logs.endFor(broker)
     const meta: MetaService = node.another(() => state.leader === id, clock)
     const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
-    const sequences = new LateSequences(store, clock, SILENT)
+    const sequences = sequencesOf(id, store, mesh, clock)
     const publisher = new Publisher(store, clock, () => {})
     const wills = new WillPublisher(publisher, router, sequences, durableLogsOf(store), meta, clock, () => true)
     const shares = { ending: async () => undefined, ended: () => undefined }
@@ -85,7 +98,7 @@ async function createCluster() {
       assert.ok(!('foreign' in opened))
       return opened.session
     }
-    return { away, open, takeOver, meta, broker, epochs, sequences }
+    return { away, open, takeOver, meta, broker, epochs, sequences, wills }
   }
   const brokers = [await createBroker(1), await createBroker(2), await createBroker(3)]
   const on = (id: number) => brokers[id - 1] as (typeof brokers)[0]
@@ -144,11 +157,22 @@ test('a broker dies between storing the will and taking it out of the session: t
   await on(3).away.stop()
 })
 
-test('a broker publishes a will and stops, and the client comes to one that has not heard of that: the will is stored once', async () => {
+test('a broker publishes a will and stops while the one to which the client has come owes that will: it is stored once', async () => {
   const { logs, on, finish } = await createCluster()
+  const earlier = await on(2).open('c', 0)
+  const session = await on(3).takeOver('c')
+  await on(2).wills.publishHeld(earlier, will('c', 0))
+  await on(2).sequences.stop()
+  await on(3).away.settleOwed(session)
+  assert.deepEqual(logs.stored, ['will of c'])
+  await finish()
+})
+
+test('a client comes to a broker that has not heard for minutes that its will is published: the will is stored once', async () => {
+  const { logs, on, pass, finish } = await createCluster()
   const session = await on(2).open('c', 0)
   await on(2).away.leave(session, true)
-  await on(2).sequences.stop()
+  await pass(120)
   on(3).away.changed(session, { ...session, owner: undefined }, true)
   await on(3).away.settleBefore(session, false)
   assert.deepEqual(logs.stored, ['will of c'])

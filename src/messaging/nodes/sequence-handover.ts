@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// A broker that stops gives the sequences that it has not released yet to a broker that goes on (D-517).
+//
+//   takeOver := JSON [release, …]         answer := nothing
+//   release  := [publisher] | [publisher, sequence] | [publisher, sequence, log]
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { RpcClient, RpcService } from '#contract/client/cluster/rpc'
+import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+
+export const SEQUENCE_SERVICE = 'Sequences'
+const TAKE_OVER = 'takeOver'
+const WAIT_MS = 1_000
+/** Releases in one call. */
+const CALL_MAX = 2_000
+/** Nodes whose answer is waited for in vain before a broker stops without one. */
+const UNANSWERED_MAX = 3
+
+export interface LateRelease {
+  readonly publisher: number
+  /** Undefined for all sequences of the publisher. */
+  readonly sequence?: number | undefined
+  /** Undefined for whichever log has the sequence. */
+  readonly log?: LogId | undefined
+}
+
+export interface HandedOver {
+  /** What no broker has taken. */
+  readonly left: readonly LateRelease[]
+  /** A node was silent, so its broker may still append under those sequences. */
+  readonly othersMayPublish: boolean
+}
+
+export interface OtherNodes {
+  readonly client: Pick<RpcClient, 'unary'>
+  readonly others: () => readonly number[]
+  /** Whether the other nodes end with this one. */
+  readonly isAlone: () => boolean
+}
+
+export const handoverService = (takeOver: (releases: readonly LateRelease[]) => void): RpcService => ({
+  unary: new Map([
+    [
+      TAKE_OVER,
+      async (request) => {
+        takeOver(decode(request))
+        return Buffer.alloc(0)
+      },
+    ],
+  ]),
+  serverStream: new Map(),
+})
+
+export class SequenceHandover {
+  readonly #nodes: OtherNodes
+
+  constructor(nodes: OtherNodes) {
+    this.#nodes = nodes
+  }
+
+  /** Asks the nodes with the lowest ids first: those have data, and stay longest. A release that two nodes have taken does no harm. */
+  async handOver(releases: readonly LateRelease[]): Promise<HandedOver> {
+    const { client, others, isAlone } = this.#nodes
+    let taken = 0
+    let unanswered = 0
+    let wasSilent = false
+    for (const node of [...others()].sort((a, b) => a - b)) {
+      try {
+        for (; taken < releases.length; taken += CALL_MAX)
+          await client.unary(node, `${SEQUENCE_SERVICE}/${TAKE_OVER}`, encode(releases.slice(taken, taken + CALL_MAX)), WAIT_MS)
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+        wasSilent ||= !hasNoBroker(error)
+        if (isPlatformError(error, ERROR_CODES.outcomeUnknown) && ++unanswered === UNANSWERED_MAX) break
+      }
+    }
+    return { left: releases.slice(taken), othersMayPublish: wasSilent && !isAlone() }
+  }
+}
+
+/** The node has answered that no broker runs there. So does a version that does not know the call. */
+const hasNoBroker = (error: unknown): boolean =>
+  isPlatformError(error, ERROR_CODES.notReady) || isPlatformError(error, ERROR_CODES.stopping)
+
+const encode = (releases: readonly LateRelease[]): Buffer => Buffer.from(JSON.stringify(releases.map(numbersOf)))
+
+function numbersOf({ publisher, sequence, log }: LateRelease): readonly number[] {
+  if (sequence === undefined) return [publisher]
+  // A provisional id names another log at every node.
+  return log === undefined || log >= PROVISIONAL_LOGS ? [publisher, sequence] : [publisher, sequence, log]
+}
+
+function decode(request: Buffer): readonly LateRelease[] {
+  const releases = parse(request)
+  if (!Array.isArray(releases) || !releases.every(isRelease))
+    throw new PlatformError(ERROR_CODES.invalid, 'sequences are handed over in a form that this program does not know')
+  return releases.map(([publisher, sequence, log]) => ({ publisher, sequence, log }))
+}
+
+const isRelease = (numbers: unknown): numbers is [number, number?, number?] =>
+  Array.isArray(numbers) && numbers.length >= 1 && numbers.length <= 3 && numbers.every(Number.isSafeInteger)
+
+function parse(request: Buffer): unknown {
+  try {
+    return JSON.parse(request.toString())
+  } catch {
+    return undefined
+  }
+}
