@@ -32,7 +32,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'retention-passes-the-retained-watermark',
     rule: 'L28',
-    file: `${LOG}/retention.js`,
+    file: `${LOG}/care/retention.js`,
     from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom);',
     to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.archive.awaitedFrom);',
     seedFirst: 80,
@@ -48,7 +48,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'applied-index-is-stored-ahead-of-records',
     rule: 'R8',
-    file: `${LOG}/state-writer.js`,
+    file: `${LOG}/store/state-writer.js`,
     from: 'await this.#kv.write(operations, { sync: covered.length > 0 });',
     to: 'await this.#kv.write(operations.splice(-1), { sync: true });\n        await this.#kv.write(operations, { sync: covered.length > 0 });',
     seedFirst: 1,
@@ -56,7 +56,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'records-are-stored-without-an-applied-index',
     rule: 'R8',
-    file: `${LOG}/state-writer.js`,
+    file: `${LOG}/store/state-writer.js`,
     from: 'operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
     to: 'if (this.#syncWaiters.length > 0)\n            operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
     seedFirst: 2,
@@ -64,7 +64,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'catch-up-begins-one-record-late',
     rule: 'D6',
-    file: `${LOG}/catch-up.js`,
+    file: `${LOG}/read/catch-up.js`,
     from: 'return Math.min(Math.max(from, kept), tail.end);',
     to: 'return Math.min(Math.max(from, kept) + 1, tail.end);',
     seedFirst: 2,
@@ -72,7 +72,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'catch-up-leaves-out-the-last-record-of-a-chunk',
     rule: 'D6',
-    file: `${LOG}/stored-log.js`,
+    file: `${LOG}/store/stored-log.js`,
     from: 'return chunk !== undefined && chunk.end > position ? chunk : undefined;',
     to: 'return chunk !== undefined && chunk.end > position + 1 ? chunk : undefined;',
     seedFirst: 2,
@@ -104,7 +104,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'release-is-answered-before-it-is-committed',
     rule: 'D14 L33',
-    file: `${LOG}/control-proposals.js`,
+    file: `${LOG}/append/control-proposals.js`,
     from: 'const releases = this.#releases;',
     to: 'const releases = this.#releases;\n        for (const release of releases)\n            release.resolve(true);',
     seedFirst: 3,
@@ -128,7 +128,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'chunk-index-is-dropped-and-its-records-are-kept',
     rule: 'L27',
-    file: `${LOG}/chunk-builder.js`,
+    file: `${LOG}/store/chunk-builder.js`,
     from: 'operations.push({ key: keys.chunk(base), ',
     to: 'if (topicIds.length < 3)\n            operations.push({ key: keys.chunk(base), ',
     seedFirst: 5,
@@ -144,7 +144,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'removed-topic-leaves-chunks-behind',
     rule: 'R8',
-    file: `${LOG}/topic-retention.js`,
+    file: `${LOG}/care/topic-retention.js`,
     from: 'if (topic.last >= cleared)',
     to: 'if (topic.last >= this.#removal.bound)',
     seedFirst: 29,
@@ -152,7 +152,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'place-of-a-time-is-after-the-chunk-that-has-it',
     rule: 'D8',
-    file: `${LOG}/time-index.js`,
+    file: `${LOG}/read/time-index.js`,
     from: 'chunk.appendTimeMs + CHUNK_SPAN_MS_MAX < timeMs ? chunk.end : chunk.base',
     to: 'chunk.end',
     seedFirst: 3,
