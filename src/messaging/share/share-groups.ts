@@ -408,7 +408,7 @@ export class ShareGroups implements ShareRegistry {
   }
 
   /**
-   * Goes on with a group where its record says that it is. `members`: those that meta knows, who are away unless another node serves them. `elsewhere`: what
+   * Goes on with a group where its record says that it is. `members`: those that meta knows, who are away until they take their seats. `elsewhere`: what
    * the other nodes know of the group. It is claimed until `settle`.
    */
   async take(
@@ -425,6 +425,8 @@ export class ShareGroups implements ShareRegistry {
       group.seatAway(member.uid, member.qos, member.epoch)
       group.hold(member.uid, heldOf(member, session.uid))
     }
+    // The node that serves a member may die before it has taken the seat, and the group must not end for want of members then.
+    for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.seatAway(uid, qos)
     const progress = this.progressOf(shared, cursors)
     entry.opened = this.#open(group, progress, elsewhere)
     try {
@@ -437,7 +439,7 @@ export class ShareGroups implements ShareRegistry {
     const held = away.flatMap(({ uid }) => group.held(uid))
     group.giveUp(unheld(progress, [...held, ...elsewhere.held, ...elsewhere.done]))
     for (const { log, position } of elsewhere.done) group.finish(log, position)
-    for (const { uid, clientId } of away) this.leftGroup(group, uid, clientId)
+    for (const { uid, clientId } of members) this.leftGroup(group, uid, clientId)
     return group
   }
 

@@ -3,9 +3,11 @@
 import assert from 'node:assert/strict'
 import { mock, suite, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
+import type { ShareGroup } from '../../../../../src/messaging/share/share-group.ts'
 import { LATE_LOG, LOG, ShareCluster, type ShareNode, TestMember, until } from './share-cluster.ts'
 
 const NAME = '$share/g/t'
+const SHARED = { name: NAME, group: 'g', filter: 't' }
 const range = (count: number, from = 0): readonly number[] => Array.from({ length: count }, (_, at) => from + at)
 const sorted = (members: readonly TestMember[]): readonly number[] => members.flatMap(({ got }) => got).sort((a, b) => a - b)
 
@@ -44,7 +46,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const { cluster, members, owner } = await startWith([1, 2, 3])
     for (const member of members) {
       const { shares } = member.node ?? owner
-      const group = await shares.claim({ name: NAME, group: 'g', filter: 't' })
+      const group = await shares.claim(SHARED)
       assert.ok(group)
       shares.leave(group, member.uid)
       shares.settle(group, false, member)
@@ -162,6 +164,34 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
+  test('a group keeps its place for a member whose node has told of it at a takeover, and is fenced before it takes the seat', async (t) => {
+    const cluster = await ShareCluster.start(3)
+    t.after(() => cluster.stop())
+    const owner = cluster.node(1)
+    const first = (await owner.join(NAME, new TestMember(999))) as ClusterGroup
+    const member = new TestMember(await cluster.storeMember('keeper', NAME), { persistent: true })
+    member.hasRoom = false
+    const stale = (await cluster.node(2).join(NAME, member)) as ClusterGroup
+    owner.shares.leave(first, 999)
+    cluster.publish(3)
+    await owner.saver.saveNow(owner.own.named(NAME) as ShareGroup)
+    // It answers the node that takes over, and does nothing more.
+    t.mock.method(stale, 'deskGone', () => undefined)
+    cluster.kill(owner.id)
+    cluster.fence(owner.id)
+    cluster.fence(2)
+    const heir = cluster.node(3)
+    const passing = new TestMember(1_000)
+    passing.hasRoom = false
+    heir.shares.leave((await heir.join(NAME, passing)) as ClusterGroup, passing.uid)
+
+    const back = new TestMember(member.uid, { epoch: 1_000, persistent: true })
+    await heir.join(NAME, back)
+    cluster.publish(1)
+    await until(() => back.got.includes(3))
+    assert.deepEqual(back.got, range(4))
+  })
+
   test('a broker that stops hands its groups over while its streams still stand', async () => {
     const { cluster, members, owner } = await startWith([1, 2, 3], { qos: 2, persistent: true })
     cluster.publish(30, 2)
@@ -190,7 +220,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     group.seatAway(mover.uid, 1)
     from.shares.left(mover.uid, mover.clientId, new Set([group]) as never)
     const to = [...cluster.nodes.values()].find((node) => node !== owner && node !== from)
-    const claimed = await to?.shares.claim({ name: NAME, group: 'g', filter: 't' })
+    const claimed = await to?.shares.claim(SHARED)
     assert.ok(to && claimed)
     await to.shares.recall(claimed, mover.uid)
     assert.deepEqual(
@@ -209,7 +239,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     before.leave(leaving.uid)
     shares.review(before)
     assert.equal(shares.groupOf(uid), undefined)
-    const group = await shares.claim({ name: NAME, group: 'g', filter: 't' })
+    const group = await shares.claim(SHARED)
     assert.notEqual(group, before)
     await before.save()
     assert.equal(shares.groupOf(uid), group)
@@ -343,7 +373,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     assert.ok(heir && session)
     heir.hasLateLog = true
     const cursors = [{ log: LOG, next: 3, seen: 3, inFlight: [] }]
-    const group = await heir.own.take({ name: NAME, group: 'g', filter: 't' }, { session, cursors }, [], {
+    const group = await heir.own.take(SHARED, { session, cursors }, [], {
       uids: new Set([1]),
       held: [{ log: LATE_LOG, position: 0, qos: 2 }],
       done: [{ log: LATE_LOG, position: 1, qos: 2 }],

@@ -15,7 +15,7 @@ import { CursorSaver } from '../../../../../src/messaging/consumer/cursor-saver.
 import { ClusterShares } from '../../../../../src/messaging/share/cluster/cluster-shares.ts'
 import type { HeldRecord } from '../../../../../src/messaging/share/held-record.ts'
 import { ShareGroups, type ShareSettings } from '../../../../../src/messaging/share/share-groups.ts'
-import { createMetaNode, type MetaNode } from '../../../meta/meta-node.ts'
+import { createMetaNode, type MetaNode, opening, subscription } from '../../../meta/meta-node.ts'
 
 export const LOG: LogId = 0
 /** Has the same records. */
@@ -145,6 +145,13 @@ export class ShareCluster {
     const node = this.nodes.get(id)
     if (node === undefined) throw new Error(`there is no node ${id}`)
     return node
+  }
+
+  /** Meta has a lasting session with the subscription. Resolves with its uid. */
+  async storeMember(clientId: string, name: string): Promise<number> {
+    const { session } = await this.meta.service.openSession(opening(clientId))
+    await this.meta.service.subscribe(session, session.epoch, [subscription(name)])
+    return session.uid
   }
 
   /** Every node commits the messages in one turn. */
