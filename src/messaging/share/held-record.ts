@@ -15,6 +15,12 @@ export interface SessionEpoch {
   readonly epoch: number
 }
 
+/** What a connection that is back has been told is still with its session. */
+export interface Recall {
+  readonly epoch: number
+  readonly records: readonly HeldRecord[]
+}
+
 /** What living brokers know of a group that its own broker has left behind. */
 export interface Holdings {
   /** Sessions that they serve. */

@@ -14,7 +14,7 @@ import type { CursorSaver, CursorSource, UnsavedCursors } from '../consumer/curs
 import type { Target } from '../delivery/subscription-table.ts'
 import type { LogSet } from '../directory/durable-logs.ts'
 import { MovedLogs } from '../directory/moved-logs.ts'
-import type { HeldRecord, Holdings, SessionEpoch } from './held-record.ts'
+import type { HeldRecord, Holdings, Recall, SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
 import type { SharePolicy } from './share-policy.ts'
 
@@ -109,6 +109,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   readonly number: number
   readonly shared: SharedFilter
   readonly before: readonly CursorSource[] = []
+  /** Of clients that are back on some node of a cluster and have no seat yet, by uid. */
+  readonly recalls = new Map<number, Recall>()
   readonly #services: ShareServices
   readonly #policy: SharePolicy
   /** Replaced as a whole: a member may leave while a record is offered. */
@@ -239,6 +241,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   unseat(uid: number): void {
     this.#away.delete(uid)
     this.#epochs.delete(uid)
+    this.recalls.delete(uid)
     this.#vacate(uid)
   }
 

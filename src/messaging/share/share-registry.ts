@@ -3,6 +3,7 @@
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { BrokerIdentity } from '#contract/record/session'
+import type { SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
 import type { JoinedGroup, ShareGroup } from './share-group.ts'
 
@@ -30,7 +31,7 @@ export interface ShareRegistry {
    */
   claim(shared: SharedFilter, persistent: boolean): Promise<JoinedGroup | undefined>
   /** A client is back, and its group is claimed: resolves when the group can say what it has kept for it. Absent where it can at any time. */
-  recall?(group: JoinedGroup, uid: number): Promise<void>
+  recall?(group: JoinedGroup, session: SessionEpoch): Promise<void>
   /** The subscription that the group was claimed for has been made, or given up. */
   settle(group: JoinedGroup, persistent: boolean, subscribed: Subscribed): void
   /** A member has given up its subscription, or its session has ended with its connection. */

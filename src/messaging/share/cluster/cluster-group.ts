@@ -310,10 +310,10 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   }
 
   /** Asks what is still with a client that is back: `held` tells then. */
-  async recall(uid: number): Promise<void> {
+  async recall(session: SessionEpoch): Promise<void> {
     let records: readonly HeldRecord[] | undefined
-    while (records === undefined) records = await (await this.#around.deskOf(this)).recall(uid)
-    this.#held.set(uid, records)
+    while (records === undefined) records = await (await this.#around.deskOf(this)).recall(session)
+    this.#held.set(session.uid, records)
   }
 
   /** The client has its seat again. What the session does not know of was never saved, and so not sent: it goes to others. */

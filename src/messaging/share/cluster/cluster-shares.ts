@@ -12,7 +12,7 @@ import type { SessionWatch } from '#contract/client/cluster/state-watch'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
-import type { Holdings } from '../held-record.ts'
+import type { Holdings, SessionEpoch } from '../held-record.ts'
 import { parseShared, type SharedFilter } from '../share-filter.ts'
 import type { JoinedGroup, ShareGroup } from '../share-group.ts'
 import type { RegistryServices, ShareGroups } from '../share-groups.ts'
@@ -156,10 +156,10 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     }
   }
 
-  async recall(group: ClusterGroup, uid: number): Promise<void> {
-    await group.recall(uid)
-    const groups = this.#recalled.get(uid) ?? new Set()
-    this.#recalled.set(uid, groups.add(group))
+  async recall(group: ClusterGroup, session: SessionEpoch): Promise<void> {
+    await group.recall(session)
+    const groups = this.#recalled.get(session.uid) ?? new Set()
+    this.#recalled.set(session.uid, groups.add(group))
   }
 
   settle(group: ClusterGroup, _persistent: boolean, { uid, clientId }: Subscribed): void {

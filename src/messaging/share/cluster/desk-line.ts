@@ -4,7 +4,7 @@ import type { Clock } from '#base/port/clock'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { HeldRecord } from '../held-record.ts'
+import type { HeldRecord, SessionEpoch } from '../held-record.ts'
 import type { Desk, MemberSeat } from './desk.ts'
 import {
   type DeskAnswer,
@@ -225,8 +225,8 @@ class RemoteDesk implements Desk {
     this.#line.tell({ call: 'left', group: this.group.number, uid, clientId })
   }
 
-  async recall(uid: number): Promise<readonly HeldRecord[] | undefined> {
-    const answer = await this.#line.ask({ call: 'recall', group: this.group.number, uid })
+  async recall({ uid, epoch }: SessionEpoch): Promise<readonly HeldRecord[] | undefined> {
+    const answer = await this.#line.ask({ call: 'recall', group: this.group.number, uid, epoch })
     return answer?.records?.map(heard)
   }
 

@@ -4,7 +4,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
-import type { HeldRecord } from '../held-record.ts'
+import type { HeldRecord, SessionEpoch } from '../held-record.ts'
 import type { ShareGroup, ShareMember, SharingMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
 import { MovedMembers } from './moved-members.ts'
@@ -33,7 +33,7 @@ export interface Desk {
   hold(uid: number, records: readonly HeldRecord[]): void
   left(uid: number, clientId: string): void
   /** Resolves with what is still with a client that is back; undefined when the desk is not there any more. */
-  recall(uid: number): Promise<readonly HeldRecord[] | undefined>
+  recall(session: SessionEpoch): Promise<readonly HeldRecord[] | undefined>
   /** Resolves when it is committed how far the group has got; with false when the desk is not there any more. */
   save(): Promise<boolean>
   resume(): void
@@ -127,7 +127,7 @@ export class LocalDesk implements Desk {
   }
 
   hold(uid: number, records: readonly HeldRecord[]): void {
-    if (this.#moved.hasMoved(uid)) this.#moved.handBack(uid, records)
+    if (this.#moved.isSuperseded(uid)) this.#moved.handBack(uid, records)
     else this.group.hold(uid, records)
   }
 
@@ -135,8 +135,8 @@ export class LocalDesk implements Desk {
     if (!this.#moved.part(uid)) this.#shares.leftGroup(this.group, uid, clientId)
   }
 
-  async recall(uid: number): Promise<readonly HeldRecord[]> {
-    return this.#shares.returnedTo(this.group, uid)
+  async recall({ uid, epoch }: SessionEpoch): Promise<readonly HeldRecord[]> {
+    return this.#moved.recall(uid, epoch, () => this.#shares.returnedTo(this.group, uid))
   }
 
   async save(): Promise<boolean> {

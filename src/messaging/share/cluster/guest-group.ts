@@ -207,7 +207,7 @@ export class GuestGroup {
   }
 
   hold(uid: number, records: readonly HeldRecord[]): void {
-    if (this.#moved.hasMoved(uid)) {
+    if (this.#moved.isSuperseded(uid)) {
       this.#letGo(uid, records)
       return
     }
@@ -235,9 +235,9 @@ export class GuestGroup {
   }
 
   /** What is still with a client that is back. It is given to nobody else until the client has its seat. */
-  recall(uid: number): readonly HeldRecord[] {
+  recall(uid: number, epoch: number | undefined): readonly HeldRecord[] {
     const returning = { uid, clientId: this.#shares.awayClientId(uid) }
-    const records = this.#shares.returnedTo(this.group, uid)
+    const records = this.#moved.recall(uid, epoch, () => this.#shares.returnedTo(this.group, uid))
     for (const { log, position, qos } of records) this.#held.set(log, position, { seat: undefined, qos, returning })
     return records
   }
@@ -273,6 +273,7 @@ export class GuestGroup {
       this.#shares.leftGroup(this.group, uid, clientId)
     }
     this.#seats.clear()
+    this.#moved.endRecalls()
     for (const returning of new Set(this.#held.holders().map((who) => who.returning)))
       if (returning !== undefined) this.#holdAgain(returning)
     for (const { log, position, qos } of this.#held.records()) this.#earlier.set(log, position, { qos })

@@ -235,7 +235,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
         guest.left(message.uid, message.clientId)
         return
       case 'recall':
-        this.#answer({ id: message.id, records: guest.recall(message.uid).map(tell) })
+        this.#answer({ id: message.id, records: guest.recall(message.uid, message.epoch).map(tell) })
         return
       case 'save':
         void this.#save(message.id, guest.group)

@@ -55,8 +55,8 @@ export type MemberCall =
   | { readonly call: 'giveUp'; readonly group: number; readonly records: readonly ToldRecord[] }
   | { readonly call: 'hold'; readonly group: number; readonly uid: number; readonly records: readonly ToldRecord[] }
   | { readonly call: 'left'; readonly group: number; readonly uid: number; readonly clientId: string }
-  /** A client is back. Answered with `records`: those that are still with it. */
-  | { readonly call: 'recall'; readonly id: number; readonly group: number; readonly uid: number }
+  /** A client is back. Answered with `records`: those that are still with it. Earlier versions do not tell the `epoch` of its session. */
+  | { readonly call: 'recall'; readonly id: number; readonly group: number; readonly uid: number; readonly epoch?: number }
   /** Answered once it is committed how far the group has got. */
   | { readonly call: 'save'; readonly id: number; readonly group: number }
 

@@ -262,7 +262,7 @@ export class SharedSubscriptions implements SharingMember {
       const shared = parseShared(subscription.filter)
       const grant = shared && (await this.claim(shared))
       if (grant === undefined) throw new Error(`the shared group of '${subscription.filter}' cannot be opened`)
-      await this.#session.context.shares.recall?.(grant.group, this.uid)
+      await this.#session.context.shares.recall?.(grant.group, this)
       seats.push({ grant, subscription })
     }
     return seats

@@ -101,9 +101,9 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
 
     const group = await cluster.node(3).shares.claim(left.shared)
     assert.ok(group)
-    await group.recall(returning.uid)
+    await group.recall(returning)
     cluster.breakStreams(1, 3)
-    await group.recall(returning.uid)
+    await group.recall(returning)
     assert.deepEqual(
       group.held(returning.uid).map(({ position }) => position),
       [0, 1],
@@ -222,7 +222,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const to = [...cluster.nodes.values()].find((node) => node !== owner && node !== from)
     const claimed = await to?.shares.claim(SHARED)
     assert.ok(to && claimed)
-    await to.shares.recall(claimed, mover.uid)
+    await to.shares.recall(claimed, mover)
     assert.deepEqual(
       claimed.held(mover.uid).map(({ log, position }) => [log, position]),
       held.map(({ position }) => [LOG, position]),

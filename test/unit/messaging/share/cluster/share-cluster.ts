@@ -371,6 +371,11 @@ export class TestMember implements SharingMember {
     return this.#held.filter((record) => record.group === group)
   }
 
+  /** Its session has saved these. */
+  restore(group: number, records: readonly HeldRecord[]): void {
+    this.#held = records.map((record) => ({ ...record, group }))
+  }
+
   withdraw(): void {}
 
   offer(target: Target, log: LogId, _batch: RecordBatch, { position, qos: published }: RecordCursor, group: number): boolean {
