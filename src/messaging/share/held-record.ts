@@ -9,6 +9,11 @@ export interface HeldRecord {
   readonly qos: 1 | 2
 }
 
+/** A record with a member whose session outlives its connection. */
+export interface LastingRecord extends HeldRecord {
+  readonly uid: number
+}
+
 /** One connection's part in a session. */
 export interface SessionEpoch {
   readonly uid: number

@@ -206,6 +206,11 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#seats.find(({ member }) => member.uid === uid)?.member
   }
 
+  /** The session is a member, and its client has no seat. */
+  isAway(uid: number): boolean {
+    return this.#away.has(uid)
+  }
+
   /** 0 when none is known. */
   epochOf(uid: number): number {
     return this.#epochs.get(uid) ?? 0

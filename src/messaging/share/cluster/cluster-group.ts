@@ -5,7 +5,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSource, UnsavedCursors } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
-import { asUnsent, type HeldRecord, type Holdings, type SessionEpoch } from '../held-record.ts'
+import { asUnsent, type HeldRecord, type Holdings, type LastingRecord, type SessionEpoch } from '../held-record.ts'
 import type { SharedFilter } from '../share-filter.ts'
 import type { DeskWatch, JoinedGroup, SharingMember } from '../share-group.ts'
 import type { Desk, MemberSeat } from './desk.ts'
@@ -70,6 +70,8 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   /** What is to be told to the next desk, and the records that it is about. */
   #untold: ((desk: Desk) => void)[] = []
   #untoldRecords: HeldRecord[] = []
+  /** Those of the untold records that stay with sessions whose client has left. */
+  #untoldLasting: LastingRecord[] = []
   /** Log and position of what was finished here. */
   #finished: number[] = []
   #finishedBefore = 0
@@ -118,6 +120,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     const untold = this.#untold
     this.#untold = []
     this.#untoldRecords = []
+    this.#untoldLasting = []
     for (const act of untold) act(desk)
     for (const seat of this.#seats.values()) desk.seat(seat, seat.member.holds(this.number))
     desk.settled()
@@ -174,6 +177,14 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     }
   }
 
+  /** The QoS 2 records of `holdings` that stay with a session if this node dies. Some of them may not be saved yet, and so not sent. */
+  lastingRecords(): readonly LastingRecord[] {
+    const seated = [...this.#seats.values()].flatMap(({ member }) =>
+      member.persistent ? ofSession(member.uid, member.holds(this.number)) : [],
+    )
+    return [...seated, ...this.#untoldLasting].filter(({ qos }) => qos === 2)
+  }
+
   /** Sessions that have told a lost desk what stays with them, and whose last save may still be on its way. No desk that comes later knows of those records. */
   unsavedSessions(): readonly SessionEpoch[] {
     return [...this.#watches].filter(({ isOver }) => isOver).map(({ session }) => session)
@@ -185,6 +196,11 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
       this.#untold.push(act)
       this.#untoldRecords.push(...records)
     }
+  }
+
+  #tellHold(uid: number, records: readonly HeldRecord[]): void {
+    if (this.#desk === undefined) this.#untoldLasting.push(...ofSession(uid, records))
+    this.#tell((desk) => desk.hold(uid, records), records)
   }
 
   // ---- members
@@ -295,7 +311,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     if (records.length === 0) return
     this.#tighten(records)
     this.#held.set(uid, [...this.held(uid), ...records])
-    this.#tell((desk) => desk.hold(uid, records), records)
+    this.#tellHold(uid, records)
   }
 
   /** Of a client that is just leaving, or was recalled. */
@@ -335,7 +351,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   holdAgain(uid: number, clientId: string): void {
     const records = this.held(uid)
     this.#held.delete(uid)
-    if (records.length > 0) this.#tell((desk) => desk.hold(uid, records), records)
+    if (records.length > 0) this.#tellHold(uid, records)
     this.left(uid, clientId)
   }
 
@@ -396,6 +412,9 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     this.save().then(done, done)
   }
 }
+
+const ofSession = (uid: number, records: readonly HeldRecord[]): readonly LastingRecord[] =>
+  records.map(({ log, position, qos }) => ({ uid, log, position, qos }))
 
 /** A record in a batch of its own, for it may wait for long. */
 function alone(batch: RecordBatch, cursor: RecordCursor): RecordBatch {

@@ -346,7 +346,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
         ? { members: [], nodes: [] }
         : await this.#leftBehinds.of(shared.name, group.unsavedSessions())
       const taken = await this.#shares.take(shared, opened, members, together([...nodes, group.holdings()]))
-      for (const { life, held } of nodes) this.#desk.expect(life, taken, held)
+      for (const node of nodes) this.#desk.expect(taken, node)
       try {
         await this.#services.saver.saveNow(taken)
       } catch (error) {
@@ -373,7 +373,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     const own = this.#shares.named(name)
     if (own !== undefined) this.#lose(own)
     else group.deskGone()
-    return { ...group.holdings(), unsaved: group.unsavedSessions() }
+    return { ...group.holdings(), unsaved: group.unsavedSessions(), lasting: group.lastingRecords() }
   }
 
   #lose(own: ShareGroup): void {

@@ -3,7 +3,7 @@
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscriber, Target } from '../../delivery/subscription-table.ts'
-import { asUnsent, type HeldRecord } from '../held-record.ts'
+import { asUnsent, type HeldRecord, type LastingRecord } from '../held-record.ts'
 import type { ShareGroup, ShareMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
 import { HeldTable, type Holder } from './held-table.ts'
@@ -19,6 +19,11 @@ interface SeatHolder extends Holder {
   readonly seat: GuestSeat | undefined
   /** The session that has the record, while its client is back and has no seat yet. */
   readonly returning?: Returning
+}
+
+interface EarlierHolder extends Holder {
+  /** Uid of the lasting session that has the record, where the node has told so at a takeover. */
+  readonly lastingUid?: number | undefined
 }
 
 interface Returning {
@@ -131,16 +136,17 @@ export class GuestGroup {
   readonly #moved: MovedMembers
   #held = new HeldTable<SeatHolder>()
   /** What the node had before it joined: what it does not tell of again is with nobody. */
-  #earlier = new HeldTable<Holder>()
+  #earlier = new HeldTable<EarlierHolder>()
   #isClaimed = true
   /** The node has told of all that it has. */
   #isSettled = false
 
-  constructor(shares: ShareGroups, group: ShareGroup, held: readonly HeldRecord[] = []) {
+  constructor(shares: ShareGroups, group: ShareGroup, held: readonly HeldRecord[] = [], lasting: readonly LastingRecord[] = []) {
     this.#shares = shares
     this.group = group
     this.#moved = new MovedMembers(group, (member) => member instanceof GuestSeat && member.home === this)
     for (const { log, position, qos } of held) this.#earlier.set(log, position, { qos })
+    for (const { uid, log, position, qos } of lasting) this.#earlier.set(log, position, { qos, lastingUid: uid })
   }
 
   /** The node claims the group anew: the claim that this one has serves for it. */
@@ -234,10 +240,13 @@ export class GuestGroup {
     if (!this.#moved.part(uid)) this.#shares.leave(this.group, uid)
   }
 
-  /** What is still with a client that is back. It is given to nobody else until the client has its seat. */
+  /**
+   * What is still with a client that is back. It is given to nobody else until the client has its seat. Until then the client counts as away too, so that
+   * the end of its session is noticed if the node dies.
+   */
   recall(uid: number, epoch: number | undefined): readonly HeldRecord[] {
     const returning = { uid, clientId: this.#shares.awayClientId(uid) }
-    const records = this.#moved.recall(uid, epoch, () => this.#shares.returnedTo(this.group, uid))
+    const records = this.#moved.recall(uid, epoch, () => this.group.takeHeld(uid))
     for (const { log, position, qos } of records) this.#held.set(log, position, { seat: undefined, qos, returning })
     return records
   }
@@ -285,8 +294,10 @@ export class GuestGroup {
   /** The node had joined anew before its earlier stream was known to be gone: what it does not tell of there has never reached it. */
   endInto(later: GuestGroup): void {
     this.strand()
-    for (const { log, position, qos } of this.#takeEarlier())
-      if (!later.#held.has(log, position)) later.#earlier.set(log, position, { qos })
+    for (const { log, position, qos } of this.#earlier.records()) {
+      const lastingUid = this.#earlier.take(log, position)?.lastingUid
+      if (!later.#held.has(log, position)) later.#earlier.set(log, position, { qos, lastingUid })
+    }
     if (later.#isSettled) later.settled()
     this.part()
   }
@@ -294,7 +305,19 @@ export class GuestGroup {
   /** The node will not be back. */
   end(): void {
     this.strand()
-    this.group.giveUp(this.#takeEarlier())
+    const bySession = new Map<number | undefined, HeldRecord[]>()
+    for (const record of this.#earlier.records()) {
+      const uid = this.#earlier.take(record.log, record.position)?.lastingUid
+      const ofSession = bySession.get(uid)
+      if (ofSession === undefined) bySession.set(uid, [record])
+      else ofSession.push(record)
+    }
+    for (const [uid, records] of bySession) {
+      // Only a session that is back shows which of its QoS 2 records it has saved. The others were not sent.
+      if (uid !== undefined && this.group.isAway(uid)) this.group.hold(uid, records)
+      else if (uid !== undefined && this.group.memberOf(uid) !== undefined) this.#moved.handBack(uid, records)
+      else this.group.giveUp(records)
+    }
     this.part()
   }
 

@@ -7,9 +7,9 @@ import type { Logger } from '#base/port/logger'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { BrokerIdentity } from '#contract/record/session'
-import type { Holdings, SessionEpoch } from '../held-record.ts'
+import type { Holdings, LastingRecord, SessionEpoch } from '../held-record.ts'
 import { readStoredShares, type StoredMember } from '../share-start.ts'
-import { heard, SHARE_METHOD, SHARE_SERVICE, type ToldHoldings, tell } from './share-wire.ts'
+import { heard, heardLasting, SHARE_METHOD, SHARE_SERVICE, type ToldHoldings, tell, tellLasting } from './share-wire.ts'
 
 /** Groups that are taken over within this time are asked about together. */
 const GATHER_MS = 20
@@ -19,6 +19,8 @@ const CALL_MS = 3_000
 export interface HandedOver extends Holdings {
   /** Closed sessions whose last save may be on its way, with records that `held` does not list. */
   readonly unsaved: readonly SessionEpoch[]
+  /** The QoS 2 records of `held` that are with lasting sessions. */
+  readonly lasting: readonly LastingRecord[]
 }
 
 export interface NodeHoldings extends HandedOver {
@@ -125,9 +127,9 @@ export class LeftBehinds {
       const { boot, groups } = JSON.parse(answer.toString()) as ToldNode
       const life = { node, bootEpoch: boot }
       return new Map(
-        Object.entries(groups).map(([name, { uids, held, done, unsaved = [] }]) => [
+        Object.entries(groups).map(([name, { uids, held, done, unsaved = [], lasting = [] }]) => [
           name,
-          { life, uids: new Set(uids), held: held.map(heard), done: done.map(heard), unsaved },
+          { life, uids: new Set(uids), held: held.map(heard), done: done.map(heard), unsaved, lasting: lasting.map(heardLasting) },
         ]),
       )
     } catch (error) {
@@ -146,8 +148,8 @@ export const holdingsHandler =
     for (const name of JSON.parse(request.toString()) as readonly string[]) {
       const holdings = holdingsOf(name)
       if (holdings === undefined) continue
-      const { uids, held, done, unsaved } = holdings
-      groups[name] = { uids: [...uids], held: held.map(tell), done: done.map(tell), unsaved }
+      const { uids, held, done, unsaved, lasting } = holdings
+      groups[name] = { uids: [...uids], held: held.map(tell), done: done.map(tell), unsaved, lasting: lasting.map(tellLasting) }
     }
     // A node that is starting has no part in any group, and may not know its life yet.
     const answer: ToldNode = { boot: Object.keys(groups).length === 0 ? 0 : life().bootEpoch, groups }

@@ -7,11 +7,11 @@ import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
-import type { HeldRecord } from '../held-record.ts'
 import type { ShareGroup } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
 import { GivenRecords } from './given-records.ts'
 import { GuestGroup, type GuestOutlet } from './guest-group.ts'
+import type { NodeHoldings } from './left-behind.ts'
 import { type DeskAnswer, decodeFinished, decodeJson, encodeJson, heard, isJson, type MemberCall, tell } from './share-wire.ts'
 
 export interface DeskServices {
@@ -55,9 +55,9 @@ export class ShareDesk {
   }
 
   /** A node has members of a group that was taken over just now: they are waited for, and what they have is not given to others. */
-  expect(life: BrokerIdentity, group: ShareGroup, held: readonly HeldRecord[]): void {
+  expect(group: ShareGroup, { life, held, lasting }: NodeHoldings): void {
     this.#services.shares.keep(group)
-    this.#strand(life, new GuestGroup(this.#services.shares, group, held))
+    this.#strand(life, new GuestGroup(this.#services.shares, group, held, lasting))
   }
 
   /** Lives of brokers were fenced: what their clients had goes to others. */

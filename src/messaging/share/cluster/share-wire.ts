@@ -12,7 +12,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
-import type { HeldRecord, SessionEpoch } from '../held-record.ts'
+import type { HeldRecord, LastingRecord, SessionEpoch } from '../held-record.ts'
 
 export const SHARE_SERVICE = 'Share'
 export const SHARE_METHOD = { seats: 'seats', holdings: 'holdings', reach: 'reach' } as const
@@ -23,6 +23,9 @@ const GIVEN_HEADER_BYTES = 9
 
 /** A record in JSON: log, position, QoS. */
 export type ToldRecord = readonly [log: LogId, position: Position, qos: 1 | 2]
+
+/** A record of QoS 2 in JSON, with the lasting session that has it. */
+type ToldLasting = readonly [uid: number, log: LogId, position: Position]
 
 export type MemberCall =
   /** The first one. `boot`: of the life of the broker that calls. */
@@ -84,10 +87,14 @@ export interface ToldHoldings {
   readonly done: readonly ToldRecord[]
   /** As `ClusterGroup.unsavedSessions` says. Earlier versions do not tell them. */
   readonly unsaved?: readonly SessionEpoch[]
+  /** As `ClusterGroup.lastingRecords` says. Earlier versions do not tell them. */
+  readonly lasting?: readonly ToldLasting[]
 }
 
 export const tell = ({ log, position, qos }: HeldRecord): ToldRecord => [log, position, qos]
 export const heard = ([log, position, qos]: ToldRecord): HeldRecord => ({ log, position, qos })
+export const tellLasting = ({ uid, log, position }: LastingRecord): ToldLasting => [uid, log, position]
+export const heardLasting = ([uid, log, position]: ToldLasting): LastingRecord => ({ uid, log, position, qos: 2 })
 
 export function encodeJson(message: MemberCall | DeskAnswer): Buffer {
   const text = JSON.stringify(message)
