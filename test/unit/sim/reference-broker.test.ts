@@ -17,7 +17,7 @@ const FINDINGS: Readonly<Record<PlantedBug, readonly [seed: number, finding: Reg
   'publishes the will after a farewell': [5, /the will of a client that said goodbye/],
   'forgets the will on restart': [1, /-will:.* never reached/],
   'exceeds the receive maximum': [1, /the receive maximum is kept/],
-  'delivers what has expired': [5, /retained value of .* can only be one of/],
+  'delivers what has expired': [9, /it had expired before its receiver connected/],
   'forwards the whole lifetime': [5, /are more than what is left/],
   'takes seconds of life for milliseconds': [2, /are less than what is left/],
   'ignores the will delay': [1, /a will before its delay has passed/],
