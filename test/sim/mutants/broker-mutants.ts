@@ -73,7 +73,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'does not know yet',
+    story: 'only the followers have',
     name: 'a-released-sequence-is-known-to-a-slow-leader',
     rule: 'Q5',
     file: 'src/engine/log/stripe.js',
@@ -97,6 +97,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/messaging/nodes/session-yield.js',
     from: 'this.#repeat(owner, name, request);',
     to: '{}',
+    // A node also learns from the metadata that a session of its own has a later epoch.
+    also: { file: 'src/protocol/mqtt/compose-cluster.js', from: 'void duties.sessions.displace(clientId, epoch)', to: 'undefined' },
   },
   {
     ...told,

@@ -47,6 +47,27 @@ export const LATE_STORIES: readonly BrokerStory[] = [
     },
   },
   {
+    name: 'the disk of a leader is slow, and a client uses a packet id again whose release only the followers have',
+    settings: oneLog('segment'),
+    play: async (stage) => {
+      const { meta, leader, follower } = await leadApart(stage, 'segment')
+      const listener = await listen(stage, meta)
+      const source = new Puppet(stage, 'source')
+      await source.connect(follower)
+      await stage.act(() => leader.slowDisk(stage.random.pick([100, 300])))
+      const payloads = ['first', 'second', 'third', 'fourth']
+      for (const payload of payloads) {
+        source.publish(TOPIC, payload, 2)
+        await source.gets('pubrec')
+        source.release()
+        await source.gets('pubcomp')
+      }
+      await stage.act(() => leader.slowDisk(1))
+      await stage.runFor(LATE_MS)
+      listener.checkGot(...payloads)
+    },
+  },
+  {
     name: 'a will is late, and the node at which its client is back has published it already',
     settings: oneLog('segment'),
     play: async (stage) => {

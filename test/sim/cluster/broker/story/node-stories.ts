@@ -63,7 +63,12 @@ export const NODE_STORIES: readonly BrokerStory[] = [
       const removal = stage.cluster.order({ action: 'remove', node: leaving.id })
       await stage.runFor(stage.random.fraction() * 4_000)
       await stage.act(() => dying.ruin())
-      if (!(await stage.world.runUntil(removal))) throw new StoryFailure(`node ${leaving.id} could not be removed`)
+      // The leaving node keeps its vote in a log whose only heir has died before it had the records, until that one is removed.
+      const toRemove = (await stage.world.runUntil(removal)) ? [] : [dying, leaving]
+      for (const { id } of toRemove) {
+        const isRemoved = await stage.world.runUntil(stage.cluster.order({ action: 'remove', node: id }))
+        if (!isRemoved) throw new StoryFailure(`node ${id} could not be removed`)
+      }
       await stage.act(() => leaving.ruin())
       await stage.runFor(2_000)
     },
