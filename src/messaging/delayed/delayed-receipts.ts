@@ -23,6 +23,8 @@ export class DelayedReceipts {
   readonly #packetIds = new Map<number, Set<number>>()
   /** Ids of messages that may be in their log and not yet out of meta, by publisher. */
   readonly #begun = new Map<number, Set<number>>()
+  /** The publishers of these messages, by id. */
+  readonly #publishers = new Map<number, number>()
   #forgetting: Forgetting[] = []
 
   constructor(meta: Pick<DelayedClient, 'receipts' | 'receiptsOf' | 'release' | 'forget'>) {
@@ -88,13 +90,17 @@ export class DelayedReceipts {
 
   /** A message is about to be published. Once more after a failure changes nothing. */
   begin(publisher: number, id: number): void {
+    this.#publishers.set(id, publisher)
     const begun = this.#begun.get(publisher)
     if (begun === undefined) this.#begun.set(publisher, new Set([id]))
     else begun.add(id)
   }
 
-  /** It is published, and out of meta. */
-  finish(publisher: number, id: number): void {
+  /** A message is out of meta, whoever has taken it out. Nothing happens when it was not begun here. */
+  finish(id: number): void {
+    const publisher = this.#publishers.get(id)
+    if (publisher === undefined) return
+    this.#publishers.delete(id)
     const begun = this.#begun.get(publisher)
     begun?.delete(id)
     if (begun !== undefined && begun.size > 0) return

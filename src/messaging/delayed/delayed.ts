@@ -167,6 +167,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     const waiting = this.#waiting.get(id)
     if (waiting !== undefined) waiting.cancelled = true
     this.#waiting.delete(id)
+    this.#receipts.finish(id)
   }
 
   complete(group: number, exists: (key: DelayedKey) => boolean): void {
@@ -222,6 +223,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     this.#waiting.delete(key.id)
     try {
       const [waited] = await this.#meta.take([key])
+      this.#receipts.finish(key.id)
       return waited === true
     } catch (error) {
       this.#add(entry.key, entry.publisher, entry.sizeBytes, entry.atMs)
@@ -343,6 +345,8 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
       const message = found[at]
       return message === undefined ? [] : [{ key, message }]
     })
+    // An attempt before this one may have taken them out without learning of it.
+    for (const [at, { key }] of batch.entries()) if (found[at] === undefined) this.#receipts.finish(key.id)
     const allowed = messages.filter(({ message }) => this.#mayPublish(message))
     if (allowed.length < messages.length) await this.#drop(messages.filter((message) => !allowed.includes(message)))
     const fleeting = allowed.filter(({ message }) => message.qos === 0)
@@ -354,7 +358,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     if (lasting.length === 0) return
     if (this.#probe.fault('broker.delayed.removal')) throw new PlatformError(ERROR_CODES.proposalDropped, 'a fault at the removal')
     await this.#meta.take(lasting.map(({ key }) => key))
-    for (const { key, message } of lasting) this.#receipts.finish(message.publisher, key.id)
+    for (const { key } of lasting) this.#receipts.finish(key.id)
     await Promise.all(
       lasting.map(({ key, message }, at) => this.#store.release(message.publisher, sequenceOf(key), must(logs[at], 'each has a log'))),
     )
@@ -364,7 +368,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   async #drop(refused: readonly { readonly key: DelayedKey; readonly message: DelayedMessage }[]): Promise<void> {
     await this.#meta.take(refused.map(({ key }) => key))
     // An attempt before this one may have begun.
-    for (const { key, message } of refused) this.#receipts.finish(message.publisher, key.id)
+    for (const { key } of refused) this.#receipts.finish(key.id)
   }
 
   /** In the order in which they are due, whatever their levels. Resolves with the log of each that is not of QoS 0, when all of these are committed. */

@@ -355,6 +355,24 @@ test('in a cluster a message whose publisher node dies in the middle is publishe
   assert.deepEqual([stored, on(2).delayed.count], [['a'], 0])
 })
 
+test('in a cluster a session is forgotten when another node has finished the message that was half published here', async () => {
+  const { state, on, accept, pass } = await setUpCluster()
+  await accept(2, 'a', 5)
+  on(1).broker.isMute = true
+  await pass(6)
+  let isForgotten = false
+  void on(1)
+    .delayed.forget([7])
+    .then(() => {
+      isForgotten = true
+    })
+  await pass(1)
+  assert.equal(isForgotten, false)
+  state.leader = 2
+  await pass(2)
+  assert.equal(isForgotten, true)
+})
+
 test('in a cluster a client finds the packet ids that another broker has taken from it', async () => {
   const { on, accept } = await setUpCluster()
   await accept(1, 'a', 100, { qos: 2, packetId: 5 })
