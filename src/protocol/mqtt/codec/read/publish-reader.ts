@@ -2,6 +2,7 @@
 // PUBLISH (MQTT 5 section 3.3), read in place. One object for all of a connection's publishes.
 //
 //   PUBLISH := topic text | [packet id u16, QoS > 0] | [properties, MQTT 5] | payload
+import { getUint16 } from '#base/binary/bytes'
 import type { ProtocolVersion, PublishView } from '../packet.ts'
 import { PROBLEM, type ProtocolProblem } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
@@ -41,7 +42,7 @@ export class PublishReader implements PublishView {
   read(bytes: Buffer, first: number, start: number, end: number, version: ProtocolVersion): ProtocolProblem | undefined {
     let at = start + 2
     if (at > end) return PROBLEM.truncated
-    at += ((bytes[start] as number) << 8) | (bytes[start + 1] as number)
+    at += getUint16(bytes, start)
     if (at > end) return PROBLEM.truncated
     this.bytes = bytes
     this.topicStart = start + 2
@@ -53,7 +54,7 @@ export class PublishReader implements PublishView {
     this.packetId = 0
     if (qos !== 0) {
       if (at + 2 > end) return PROBLEM.truncated
-      this.packetId = ((bytes[at] as number) << 8) | (bytes[at + 1] as number)
+      this.packetId = getUint16(bytes, at)
       if (this.packetId === 0) return PROBLEM.packetId
       at += 2
     }

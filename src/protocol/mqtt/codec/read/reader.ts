@@ -4,6 +4,7 @@
 //
 // Only the bytes after the last whole packet are kept, and only once the fixed header has shown that the packet may come and how large it is.
 
+import { getUint16 } from '#base/binary/bytes'
 import { type AckType, PACKET, type PacketHandler, type ProtocolVersion } from '../packet.ts'
 import { PROBLEM, ProtocolProblem } from '../problem.ts'
 import { ALLOWED, PropertyCursor } from '../property.ts'
@@ -241,7 +242,7 @@ export class PacketReader {
   #deliverAck(type: AckType, bytes: Buffer, start: number, end: number): ProtocolProblem | undefined {
     const size = end - start
     if (size < 2) return PROBLEM.truncated
-    const packetId = ((bytes[start] as number) << 8) | (bytes[start + 1] as number)
+    const packetId = getUint16(bytes, start)
     if (packetId === 0) return PROBLEM.packetId
     let reasonCode = 0
     if (size > 2) {
