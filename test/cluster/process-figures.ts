@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the operating system and the server itself say of a running server.
-import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ServerProcess, TestLife } from './server-process.ts'
@@ -60,29 +60,35 @@ export async function untilMetric(server: ServerProcess, series: string, wanted:
   }
 }
 
-/**
- * Makes a server collect its garbage when asked, so that what is left is really held. A snapshot of the heap is taken for it, which begins with a
- * full collection; the snapshot itself is not looked at.
- */
+/** Loaded into a server. The second collection waits until the buffers that the first one found unused are freed. */
+const COLLECT_ON_SIGNAL = `
+require('node:v8').setFlagsFromString('--expose-gc')
+const collect = require('node:vm').runInNewContext('gc')
+process.on('SIGUSR2', () => {
+  collect()
+  collect()
+  require('node:fs').writeFileSync(__dirname + '/collected', '')
+})`
+
+/** Makes a server collect its garbage when asked, so that what is left is really held. */
 export class GarbageCollection {
   readonly #directory: string
 
   constructor(context: TestLife) {
     this.#directory = mkdtempSync(join(tmpdir(), 'robustmq-heap-'))
+    writeFileSync(join(this.#directory, 'collect.cjs'), COLLECT_ON_SIGNAL)
     context.after(() => rmSync(this.#directory, { recursive: true, force: true }))
   }
 
   /** For the environment of the server. */
   get environment(): Readonly<Record<string, string>> {
-    return { NODE_OPTIONS: `--heapsnapshot-signal=SIGUSR2 --diagnostic-dir=${this.#directory}` }
+    return { NODE_OPTIONS: `--require ${JSON.stringify(join(this.#directory, 'collect.cjs'))}` }
   }
 
   async collect(server: ServerProcess): Promise<void> {
-    const before = readdirSync(this.#directory).length
+    const mark = join(this.#directory, 'collected')
+    rmSync(mark, { force: true })
     process.kill(server.pid, 'SIGUSR2')
-    // The server answers nothing while it takes the snapshot, which is there when it answers again.
-    do await fetchText(server, '/health/live')
-    while (readdirSync(this.#directory).length === before)
-    await fetchText(server, '/health/live')
+    while (!existsSync(mark)) await fetchText(server, '/health/live')
   }
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { generate } from 'mqtt-packet'
 import { Bystander } from '../bystander.ts'
-import { metric, residentKiB } from '../process-figures.ts'
+import { GarbageCollection, metric, metrics, residentKiB } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -15,10 +15,10 @@ const PAYLOAD_BYTES = 16 * KIB
 const COUNT = FLOOD_BYTES / PAYLOAD_BYTES
 /** Messages sent with one write; at QoS 1 their acknowledgements are awaited before the next ones. */
 const BURST = 100
-/** Resident memory that all of it may cost, while it is unread, beside what an idle server has: 100 MB. */
-const GROWTH_KIB_MAX = 100_000_000 / KIB
-/** At most, while it streams through: with what is garbage and not collected yet. Less than all of it together. */
-const STREAMING_GROWTH_KIB_MAX = 160_000_000 / KIB
+/** The objects and buffers that all of it may cost while it is unread, beside those of an idle server. */
+const HELD_KIB_MAX = 50 * KIB
+/** Resident memory while it streams through, with up to 128 MiB of garbage (D-837). Less than all of it together. */
+const STREAMING_GROWTH_KIB_MAX = 190 * KIB
 /** How the C library keeps memory, as `npm start` and the image set it. */
 const ALLOCATOR = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_TRIM_THRESHOLD_: '262144' }
 /** For a machine that is slow and busy. */
@@ -26,11 +26,25 @@ const TIMEOUT_MS = 400_000
 /** On such a machine a subscriber is without room for longer than servers usually put up with. */
 const PATIENT = ['mqtt.write_stall_timeout=10m']
 
-async function serve(context: TestContext): Promise<{ server: ServerProcess; bystander: Bystander; idleKiB: number }> {
-  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: PATIENT, environment: ALLOCATOR, context })
+async function serve(context: TestContext) {
+  const garbage = new GarbageCollection(context)
+  const environment = { ...ALLOCATOR, ...garbage.environment }
+  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: PATIENT, environment, context })
   const bystander = await Bystander.start(server.port)
   await bystander.further(200)
-  return { server, bystander, idleKiB: residentKiB(server).now }
+  const idleKiB = residentKiB(server).now
+  const heldKiB = async (): Promise<number> => {
+    await garbage.collect(server)
+    const [heapBytes = 0, externalBytes = 0] = await metrics(server, 'nodejs_heap_size_used_bytes', 'nodejs_external_memory_bytes')
+    return (heapBytes + externalBytes) / KIB
+  }
+  const idleHeldKiB = await heldKiB()
+  const assertLittleHeld = async (): Promise<void> => {
+    const grownKiB = (await heldKiB()) - idleHeldKiB
+    context.diagnostic(`${grownKiB >> 10} MiB more held`)
+    assert.ok(grownKiB < HELD_KIB_MAX, `${grownKiB >> 10} MiB more held`)
+  }
+  return { server, bystander, idleKiB, assertLittleHeld }
 }
 
 /** A session that goes away without having read anything. */
@@ -91,7 +105,7 @@ const ALL = Array.from({ length: COUNT }, (_, at) => at)
 test('D5 five subscribers at QoS 1 that read nothing of 200 MiB cost no memory, hold nobody up, and get everything when they read again', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
-  const { server, bystander, idleKiB } = await serve(context)
+  const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
   const clean = await subscribeDeaf(server.port, 'deaf-clean', 'flood/1', 1, true)
   const persistent = await subscribeDeaf(server.port, 'deaf-persistent', 'flood/1', 1, false)
   const away = ['away-1', 'away-2', 'away-3']
@@ -100,13 +114,10 @@ test('D5 five subscribers at QoS 1 that read nothing of 200 MiB cost no memory, 
   await flood(server.port, 'flood/1', 1)
   const tookMs = performance.now() - since
   await bystander.further(20)
-  const { now, peak } = residentKiB(server)
-  const grownKiB = now - idleKiB
-  context.diagnostic(
-    `published in ${tookMs.toFixed(0)} ms; resident ${idleKiB >> 10} MiB idle, ${grownKiB >> 10} MiB more, at most ${(peak - idleKiB) >> 10}`,
-  )
-  assert.ok(grownKiB < GROWTH_KIB_MAX, `${grownKiB >> 10} MiB more`)
-  assert.ok(peak - idleKiB < STREAMING_GROWTH_KIB_MAX, `${(peak - idleKiB) >> 10} MiB more`)
+  const grownKiB = residentKiB(server).peak - idleKiB
+  context.diagnostic(`published in ${tookMs.toFixed(0)} ms; resident ${idleKiB >> 10} MiB idle, at most ${grownKiB >> 10} MiB more`)
+  assert.ok(grownKiB < STREAMING_GROWTH_KIB_MAX, `${grownKiB >> 10} MiB more`)
+  await assertLittleHeld()
 
   clean.startReading()
   assert.deepEqual(await readToEnd(clean), ALL)
@@ -130,7 +141,7 @@ test('D5 five subscribers at QoS 1 that read nothing of 200 MiB cost no memory, 
 test('write_queue_bytes a subscriber at QoS 0 that reads nothing of 200 MiB loses messages, which are counted, and costs no memory', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
-  const { server, bystander, idleKiB } = await serve(context)
+  const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
   const deaf = await subscribeDeaf(server.port, 'deaf', 'flood/0', 0, true)
   const since = performance.now()
   await flood(server.port, 'flood/0', 0)
@@ -141,6 +152,7 @@ test('write_queue_bytes a subscriber at QoS 0 that reads nothing of 200 MiB lose
   context.diagnostic(`published in ${tookMs.toFixed(0)} ms, ${dropped} of ${COUNT} dropped; at most ${grownKiB >> 10} MiB more resident`)
   assert.ok(dropped > 0, 'what does not fit into its queue is dropped')
   assert.ok(grownKiB < STREAMING_GROWTH_KIB_MAX, `${grownKiB >> 10} MiB more`)
+  await assertLittleHeld()
 
   deaf.startReading()
   const got = (await deaf.drain()).filter((packet) => packet.cmd === 'publish').length
