@@ -214,7 +214,7 @@ function say(line: string): void {
   process.stderr.write(`robustmq: ${line}\n`)
 }
 
-/** The last words of the process (RELIABILITY R48). */
+/** The last words of the process (R48). */
 function crash(reason: unknown): void {
   crashPath.crash(reason, EXIT.failure)
 }

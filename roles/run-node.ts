@@ -32,7 +32,7 @@ const SIGNAL_ECHO_MS = 100
 
 export interface RunPorts {
   readonly crashPath: CrashPath
-  /** The last words of the process (RELIABILITY R48). */
+  /** The last words of the process (R48). */
   readonly crash: (reason: unknown) => void
   /** File, environment and arguments as they are now. */
   readonly readAgain: (clock: Clock, ...now: Parameters<ReadAgain>) => Promise<ConfigReading>

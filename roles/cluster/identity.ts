@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The identity of a node's data: an id drawn at the first start, and the settings that the data was laid out with (R35, DESIGN 5).
+// The identity of a node's data: an id drawn at the first start, and the settings that the data was laid out with (R35).
 //
 // The file has two lines: JSON {"version", "diskId", "settings"}, and the CRC-32C of the first in hexadecimal. It is written once, before anything
 // else is, and read at each start, before anything else is opened.

@@ -5,7 +5,7 @@ import { BANNED_GLOBALS, BANNED_MEMBERS, DEFAULT_EXPORT_DEMANDED, EFFECTS_ALLOWE
 import { isGlobalReference } from './global-reference.ts'
 import { isProduct, lineOf, type Module, type Problem, type SourceTree, visit } from './source-tree.ts'
 
-/** Time, randomness, timers, processes and locales are parameters (STYLE 3.4), because the simulator replaces them all. */
+/** Time, randomness, timers, processes and locales are parameters, because the simulator replaces them all. */
 export function checkEffects(tree: SourceTree): readonly Problem[] {
   return tree.modules
     .filter((module) => isProduct(module.path) && !EFFECTS_ALLOWED.some((place) => module.path.startsWith(place)))

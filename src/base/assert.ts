@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Broken invariants. An assertion that fails is a bug of ours: it stops the process, never the data (RELIABILITY R10).
+// Broken invariants. An assertion that fails is a bug of ours: it stops the process, never the data (R10).
 
 /** Thrown by a failed assertion. Never caught except at the process boundary, which flushes the log and exits. */
 export class AssertionError extends Error {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One file of the simulated disk: its page cache, its platter, and what a power loss makes of the difference (RELIABILITY T18).
+// One file of the simulated disk: its page cache, its platter, and what a power loss makes of the difference (T18).
 import type { Random } from '#base/port/random'
 
 /** What a power loss keeps of what was not synced: 'some' decides sector by sector and name by name. */

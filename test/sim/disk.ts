@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A disk that fails the way disks do (RELIABILITY T18): a page cache over a platter, names that need a directory sync, and power loss.
+// A disk that fails the way disks do (T18): a page cache over a platter, names that need a directory sync, and power loss.
 //
 // Reads see the page cache. A power loss keeps what was synced; of the rest, each 512-byte sector by itself may be there, be missing, or be
 // torn, a file may have grown without its data, and each change of a name may have happened or not. The death of the process alone

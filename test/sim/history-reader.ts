@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client that reads what is stored, from a place on, with a subscription that replays (DESIGN D8).
+// A client that reads what is stored, from a place on, with a subscription that replays (D8).
 import { ClientConnection } from './client-connection.ts'
 import type { SimNetwork } from './network.ts'
 import type { SimRandom } from './random.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Seeded randomness (sfc32), split into named streams so that a new draw in one does not shift the others (RELIABILITY T6).
+// Seeded randomness (sfc32), split into named streams so that a new draw in one does not shift the others (T6).
 import { assert, must } from '#base/assert'
 import type { Random } from '#base/port/random'
 

@@ -128,7 +128,7 @@ function appending(story: Story): void {
     assert.equal(store.describe(store.logs().length), undefined)
   })
 
-  story('T1: records get dense positions in the order of their appends', async (bench) => {
+  story('records get dense positions in the order of their appends', async (bench) => {
     const { first, end } = bench.store.extent(bench.log)
     assert.equal(first, end)
     const outcomes = [await bench.append({ topic: SHARD }, { topic: 'shard/two' }), await bench.append({ topic: SHARD })]

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Files. What a crash may do to unsynced bytes and names is in RELIABILITY T18; the simulator does exactly that.
+// Files. What a crash may do to unsynced bytes and names is in rule T18; the simulator does exactly that.
 
 export interface DiskFile {
   readonly path: string
@@ -9,7 +9,7 @@ export interface DiskFile {
   read(offset: number, length: number): Promise<Buffer>
   /** Writes the buffers one after the other at `offset`, all of them or it rejects. Not durable until `sync`. The buffers must not change meanwhile. */
   write(offset: number, buffers: readonly Buffer[]): Promise<void>
-  /** Makes data and size durable. After a rejection the state of all unsynced bytes is unknown (RELIABILITY R48). */
+  /** Makes data and size durable. After a rejection the state of all unsynced bytes is unknown (R48). */
   sync(): Promise<void>
   truncate(size: number): Promise<void>
   close(): Promise<void>

@@ -39,6 +39,6 @@ export interface Ports {
   readonly logger: Logger
   readonly metrics: Metrics
   readonly probe: Probe
-  /** Ends the process at once, with the reason as its last words (RELIABILITY R48). Does not return control to the caller's work. */
+  /** Ends the process at once, with the reason as its last words (R48). Does not return control to the caller's work. */
   readonly crash: (reason: Error) => void
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stops reading from publishers for three reasons: too much of what was read is not stored yet, too much waits for the many subscribers of its topics, or a
-// subscriber that keeps up otherwise needs a moment to take what was sent. Back-pressure before memory and before loss (DESIGN 6). Only those who feed a congested subscriber
+// subscriber that keeps up otherwise needs a moment to take what was sent. Back-pressure before memory and before loss. Only those who feed a congested subscriber
 // wait for it, and not for long: one that is slow holds nobody up.
 
 import { RESTING_BYTES } from '#base/pace/write-budget'

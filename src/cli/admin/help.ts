@@ -21,7 +21,7 @@ function overview(): string {
   })
   return `Usage: robustmq ctl NOUN [VERB] [OPTION]...
 
-${list([...rows, ['cluster', 'status, add, promote, remove, drain, wait, transfer: members of the cluster; ctl cluster --help']])}
+${list([...rows, ['cluster', 'status, token, add, promote, remove, drain, wait, transfer: members of the cluster; ctl cluster --help']])}
 robustmq ctl NOUN --help explains the commands of a noun. A noun alone lists or shows what it names.
 
 Who asks: robustmq ctl login keeps a login; ROBUSTMQ_TOKEN holds a token, or an API key as name:secret; ROBUSTMQ_URL is the address. On the machine of a node

@@ -3,7 +3,7 @@
 //
 // Every transaction that changes something takes the next revision: revisions are dense, from 1, and equal on all replicas. Whoever holds a
 // key as a lock must show the revision of his claim to what he guards, and that must refuse lower ones: no lease tells him in time
-// that he has lost it (RELIABILITY R31).
+// that he has lost it (R31).
 //
 // Rejections: notLeader, proposalDropped, unreachable, notReady and stopping (nothing was done), outcomeUnknown (perhaps done), invalid, tooLarge,
 // and sessionExpired. Expected outcomes are values.

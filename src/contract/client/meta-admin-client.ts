@@ -18,7 +18,7 @@ export interface MetaGroupStatus {
   readonly partial: readonly NodeId[]
 }
 
-/** A new node becomes a learner first, and a voter when it has caught up (RELIABILITY R34). */
+/** A new node becomes a learner first, and a voter when it has caught up (R34). */
 export type MemberChange = 'addLearner' | 'promote' | 'remove'
 
 /** A node that is in the cluster, or was. */

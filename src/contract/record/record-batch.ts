@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The bytes of messages: written once by the ingress broker, not encoded again until a subscriber's socket (DESIGN 4).
+// The bytes of messages: written once by the ingress broker, not encoded again until a subscriber's socket.
 //
 //   batch   := header records topics
 //   header  := magic u32 | length u32 | crc32c u32 | base position u64 | append time u64 | term u64          set by the leader: the last three

@@ -9,7 +9,7 @@ export class FieldWriter {
   #bytes: Buffer
   #length = 0
 
-  /** Every value begins with the version of its format (RELIABILITY R55). */
+  /** Every value begins with the version of its format (R55). */
   constructor(version: number, capacityBytes = CAPACITY_BYTES) {
     this.#bytes = Buffer.allocUnsafe(capacityBytes)
     this.uint8(version)

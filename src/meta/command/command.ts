@@ -8,7 +8,7 @@ import { FieldWriter } from '../codec/field-writer.ts'
 
 const ENTRY_VERSION = 1
 
-/** Numbers are part of the format: append only. A number that a program does not know stops it (RELIABILITY R55). */
+/** Numbers are part of the format: append only. A number that a program does not know stops it (R55). */
 export const COMMAND = {
   openSession: 1,
   closeSession: 2,

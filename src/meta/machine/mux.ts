@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state machine of a meta group: gives each command to the machine that knows it, and writes what they change together with the index of
-// the last applied entry (RELIABILITY R8).
+// the last applied entry (R8).
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

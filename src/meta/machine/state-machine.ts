@@ -4,7 +4,7 @@
 import type { KvPair } from '#base/port/kv'
 import type { KeyRange } from '../codec/key.ts'
 
-/** A machine for some types of commands. Pure: the reply and the new state depend on nothing but the state and the command (RELIABILITY R52). */
+/** A machine for some types of commands. Pure: the reply and the new state depend on nothing but the state and the command (R52). */
 export interface Machine<C> {
   readonly commandTypes: readonly number[]
   /** Throws dataVersion or dataDamaged, which stops the process (R53). */

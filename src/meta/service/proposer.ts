@@ -15,6 +15,6 @@ export interface Proposer {
   readonly leads: boolean
   /** Exactly one call of the waiter follows. `data` must not change any more. */
   propose(data: Buffer, waiter: ProposalWaiter): void
-  /** Resolves when everything committed by now is applied (RELIABILITY R26). */
+  /** Resolves when everything committed by now is applied (R26). */
   readIndex(): Promise<void>
 }

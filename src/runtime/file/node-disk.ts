@@ -101,7 +101,7 @@ export class NodeDisk implements Disk {
 
 const errnoOf = (cause: unknown): string | undefined => (cause as NodeJS.ErrnoException).code
 
-/** Creates the missing levels from the top. A name is durable once the directory that holds it is synced (RELIABILITY T18). */
+/** Creates the missing levels from the top. A name is durable once the directory that holds it is synced (T18). */
 async function createDirectory(full: string): Promise<void> {
   const missing: string[] = []
   for (let level = full; !(await isDirectory(level)); level = path.dirname(level)) missing.push(level)

@@ -65,7 +65,7 @@ export class GrpcServer implements Component, RpcServer {
     const { secret, tls } = options.protection
     assert(
       isLoopback(options.host) || secret !== '' || tls !== undefined,
-      'what other machines can reach is protected by a secret or by certificates (DESIGN 7)',
+      'what other machines can reach is protected by a secret or by certificates',
     )
     this.#clock = clock
     this.#logger = logger

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients that break the protocol, dawdle or flood: each loses its own connection and nobody else notices anything (RELIABILITY section 5).
+// Clients that break the protocol, dawdle or flood: each loses its own connection and nobody else notices anything.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { IDisconnectPacket, Packet } from 'mqtt-packet'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the command line to the exit code: starts that are refused, stops under load, and what a node says of itself (DESIGN 8).
+// From the command line to the exit code: starts that are refused, stops under load, and what a node says of itself.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'

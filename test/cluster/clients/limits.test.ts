@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Each limit against overload is reached, does what it says, is counted, and spares the others (RELIABILITY section 5).
+// Each limit against overload is reached, does what it says, is counted, and spares the others.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { generate } from 'mqtt-packet'

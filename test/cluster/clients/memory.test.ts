@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What connections leave behind, which is nothing, and what an idle one costs (DESIGN 9).
+// What connections leave behind, which is nothing, and what an idle one costs.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { GarbageCollection, metric, metrics, residentKiB, sockets, untilMetric } from '../process-figures.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscribers that do not read what is sent to them: they cost a cursor and not memory (DESIGN D5), they get at QoS 1 everything when they
+// Subscribers that do not read what is sent to them: they cost a cursor and not memory (D5), they get at QoS 1 everything when they
 // read again, and nobody waits for them.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Bytes on the disk that are not what was written: the node refuses to start and says why, or it serves everything that was acknowledged.
-// Never less, and never something else (RELIABILITY R45, STYLE E6).
+// Never less, and never something else (R45, E6).
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'

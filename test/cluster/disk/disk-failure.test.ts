@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Disks that are full, that fail a sync, or lose what was not synced. A node waits for room (RELIABILITY R49); a failed sync ends the process at once, which says why (R48). Nothing is acknowledged that is
+// Disks that are full, that fail a sync, or lose what was not synced. A node waits for room (R49); a failed sync ends the process at once, which says why (R48). Nothing is acknowledged that is
 // not stored, and all that was is there.
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs of one topic each, on nodes that serve clients together (DESIGN D2): they come into being while nodes die, and go on all nodes.
+// Logs of one topic each, on nodes that serve clients together (D2): they come into being while nodes die, and go on all nodes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetaCluster } from '../meta-cluster.ts'

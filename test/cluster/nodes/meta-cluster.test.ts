@@ -68,7 +68,7 @@ test('a leader that reaches nobody acknowledges nothing, and follows the others 
   registers.check()
 })
 
-test('all nodes killed at once: nothing that was acknowledged is lost (DESIGN 2)', async (context) => {
+test('all nodes killed at once: nothing that was acknowledged is lost', async (context) => {
   const cluster = await MetaCluster.start(context)
   const client = cluster.client()
   const acknowledged: string[] = []

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics with a log of their own (DESIGN D2), which comes into being with the first message: subscribers of every kind that were there before, on each storage type. Against a real node.
+// Topics with a log of their own (D2), which comes into being with the first message: subscribers of every kind that were there before, on each storage type. Against a real node.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { metric } from '../../cluster/process-figures.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings that bound what is kept: lifetimes of messages, backlogs of clients that are away (RELIABILITY Q20), retained messages. Against a real node.
+// Settings that bound what is kept: lifetimes of messages, backlogs of clients that are away (Q20), retained messages. Against a real node.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { metric } from '../../cluster/process-figures.ts'

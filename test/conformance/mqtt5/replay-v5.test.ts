@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replay (DESIGN D8): the user property 'replay-from' of SUBSCRIBE, against a real node.
+// Replay (D8): the user property 'replay-from' of SUBSCRIBE, against a real node.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a seed draws for a cluster before anything happens (T7): its size, its settings, how its machines and the ways between them are, and which
-// faults there are and how often. A quarter of all seeds is without faults; the others have a random subset of them (RELIABILITY 3.3).
+// faults there are and how often. A quarter of all seeds is without faults; the others have a random subset of them.
 import type { RaftTiming } from '#raft'
 import type { SimRandom } from '../random.ts'
 import type { MachineConditions } from './cluster-node.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A bug that is planted on purpose, to know that it would be found (RELIABILITY 3.9): an exact replacement in the compiled program.
+// A bug that is planted on purpose, to know that it would be found: an exact replacement in the compiled program.
 
 /** What is run against it. 'topology': failures that last for ever. */
 export type Hunt = 'cluster' | 'topology' | 'mqtt' | 'meta' | 'engine' | 'brokers' | 'archive'
@@ -14,7 +14,7 @@ export interface Replacement {
 
 export interface Mutant extends Replacement {
   readonly name: string
-  /** Ids of RELIABILITY or DESIGN that the bug breaks. */
+  /** Numbers of the rules (test/rules.md) that the bug breaks. */
   readonly rule: string
   /** A second guard that makes the bug harmless, and is taken away with it. */
   readonly also?: Replacement

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The simulated disk is a disk, and fails as RELIABILITY T18 says.
+// The simulated disk is a disk, and fails as rule T18 says.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'

@@ -47,7 +47,7 @@ function checkCertificates({ tlsCert, tlsKey, tlsCa }: Config['cluster']): reado
     : missing.map(([path]) => ({ path, expected: 'a file: tls_cert, tls_key and tls_ca go together' }))
 }
 
-/** Nothing between the nodes is open to others (DESIGN 7). */
+/** Nothing between the nodes is open to others. */
 function checkProtection({ nodeIp, metaAddrs, cluster }: Config): readonly Conflict[] {
   const { secret, secretFile, tlsCert } = cluster
   if (metaAddrs.length === 0 || isLoopback(nodeIp) || secret !== '' || secretFile !== '' || tlsCert !== '') return []

@@ -17,7 +17,7 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
   ]
 }
 
-/** DESIGN 7: a listener that others can reach, without authentication, must have been asked for. */
+/** A listener that others can reach, without authentication, must have been asked for. */
 function checkExposure(
   { security, authentication }: Config,
   listeners: readonly ListenerSettings[],

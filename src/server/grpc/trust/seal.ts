@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Proofs that a node has the secret of the cluster (DESIGN 7). The secret itself is never sent; what is sent holds for one meeting of two
+// Proofs that a node has the secret of the cluster. The secret itself is never sent; what is sent holds for one meeting of two
 // nodes, as each of them has put a nonce of its own into it. It tells who is at the other end; against those who can change what is under way, use TLS.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The invariants of one Raft group, over all its replicas and all their lives (RELIABILITY 3.4), judged by what the log stores made durable, what the
+// The invariants of one Raft group, over all its replicas and all their lives, judged by what the log stores made durable, what the
 // state machines were given, and what the replicas say of themselves after each event. What is checked costs as much as what has happened.
 //
 //   election safety        a term has one leader                     state machine safety   every index is applied with one entry and gives one state

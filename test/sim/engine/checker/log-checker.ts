@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checker of one log (RELIABILITY T14): what was sent, what was acknowledged where, and what anybody has seen at which position. A stored log is one
+// The checker of one log (T14): what was sent, what was acknowledged where, and what anybody has seen at which position. A stored log is one
 // for the whole run; one in memory begins anew with each process. Every observation is compared with all earlier ones, in constant time (T15).
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'

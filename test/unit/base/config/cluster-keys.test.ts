@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys of a cluster, and what must hold between them (DESIGN 5, 7).
+// The keys of a cluster, and what must hold between them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'

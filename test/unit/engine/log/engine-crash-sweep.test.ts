@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Power is lost at every operation of the disk and of the store while a segment log and a log of type rocksdb are appended to, roll, are indexed, lose topics and their
-// oldest records, and start again (RELIABILITY T19): consensus host, file logs and engine as in production, on the simulated disk.
+// oldest records, and start again (T19): consensus host, file logs and engine as in production, on the simulated disk.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom a node lets in: the handshake of nodes, secrets and certificates (M4, R35, DESIGN 7).
+// Whom a node lets in: the handshake of nodes, secrets and certificates (M4, R35).
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

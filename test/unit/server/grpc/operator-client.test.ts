@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operator's way in: with the secret of the cluster, without being a node of it (DESIGN 7).
+// The operator's way in: with the secret of the cluster, without being a node of it.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

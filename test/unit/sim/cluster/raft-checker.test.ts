@@ -30,7 +30,7 @@ const status = (role: GroupStatus['role'], term: Term, commit: LogIndex, lastInd
 const breaks = (invariant: Invariant, act: () => void): void =>
   assert.throws(act, (error) => error instanceof InvariantBroken && error.checker === invariant)
 
-describe('the invariants of a group (RELIABILITY 3.4)', () => {
+describe('the invariants of a group', () => {
   let checker: RaftChecker
   const write = (node: NodeId, entries: readonly Entry[], hardState?: HardState): void =>
     checker.written(node, hardState === undefined ? { group: 1, entries } : { group: 1, entries, hardState })

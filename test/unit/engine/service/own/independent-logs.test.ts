@@ -167,7 +167,7 @@ describe('creation', () => {
 })
 
 describe('readers and subscribers', () => {
-  test('T11: who has registered before a log was created gets all of it, from position 0', async () => {
+  test('who has registered before a log was created gets all of it, from position 0', async () => {
     const node = await EngineNode.start()
     const sink = new NotingSink()
     node.engine.attach(sink)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every byte of a small log is damaged, every file is cut at every length (RELIABILITY T20): the log refuses to open, or cuts what an interrupted
+// Every byte of a small log is damaged, every file is cut at every length (T20): the log refuses to open, or cuts what an interrupted
 // write can have left. It never shows wrong data and never forgets a synced write that something on the disk vouches for.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
