@@ -39,6 +39,7 @@ import { encodeHolding } from './store/key-layout.ts'
 import { StateWriter, type WriterSource } from './store/state-writer.ts'
 import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
+import type { PublisherSequence } from './store/stored-sequences.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 import { Tail, type TailBudget } from './tail.ts'
 import type { Topic } from './topic/topic.ts'
@@ -231,7 +232,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.doomed.clear()
     for (const [topic, end] of doomed) this.doomed.set(topic, end)
     this.#lastAppendTimeMs = lastAppendTimeMs
-    this.stored?.writer.begin(state)
+    this.stored?.writer.begin(state, sequences)
     this.tail.begin(state.end)
     if (this.stored === undefined) this.tail.storedTo(Number.POSITIVE_INFINITY)
     this.retained.begin(state.retainedUpTo)
@@ -420,13 +421,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   #applyControl(index: number, data: Buffer): unknown {
     const control = decodeControl(data)
     const operations: KvOperation[] = []
+    const released: PublisherSequence[] = []
     let reply: readonly boolean[] | undefined
     if (control.kind === 'release')
       reply = control.releases.map(({ publisher, sequence, epoch }) => {
         // The client has used the sequence again since.
         if (this.sequences.isLate(publisher, epoch)) return false
         this.#raiseEpoch(publisher, epoch, operations)
-        return this.#release(publisher, sequence, operations)
+        return this.#release(publisher, sequence, released)
       })
     else if (control.kind === 'remove') reply = [this.#doom(control.topic, operations)]
     else if (control.kind === 'mark') this.retained.told(control.mark)
@@ -434,7 +436,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     else if (control.kind === 'hold') reply = [this.#hold(index, control.change, operations)]
     else if (control.kind === 'archive') reply = [this.archive.apply(index, control.change, operations)]
     else if (control.kind === 'written') this.writers.note(control.written, control.written.base, control.written.end)
-    else for (const publisher of control.publishers) this.#forget(publisher, operations)
+    else for (const publisher of control.publishers) this.#forget(publisher, released, operations)
     const writer = control.kind === 'written' ? control.written.node : undefined
     this.stored?.writer.enqueue({
       index,
@@ -442,6 +444,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
       batch: undefined,
       topics: [],
       operations,
+      released,
       writer,
       isCut: control.kind === 'remove' || control.kind === 'hold',
     })
@@ -472,16 +475,16 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return true
   }
 
-  #forget(publisher: number, operations: KvOperation[]): void {
-    for (const sequence of this.sequences.committed(publisher, this.#end)) this.#release(publisher, sequence, operations)
+  #forget(publisher: number, released: PublisherSequence[], operations: KvOperation[]): void {
+    for (const sequence of this.sequences.committed(publisher, this.#end)) this.#release(publisher, sequence, released)
     if (this.sequences.forgetEpoch(publisher) && this.stored !== undefined)
       operations.push({ key: this.stored.log.keys.epoch(publisher), value: undefined })
   }
 
   /** False when the sequence was not known. */
-  #release(publisher: number, sequence: number, operations: KvOperation[]): boolean {
+  #release(publisher: number, sequence: number, released: PublisherSequence[]): boolean {
     if (!this.sequences.release(publisher, sequence, this.#end)) return false
-    if (this.stored !== undefined) operations.push({ key: this.stored.log.keys.sequence(publisher, sequence), value: undefined })
+    released.push({ publisher, sequence })
     return true
   }
 

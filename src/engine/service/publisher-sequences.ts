@@ -18,11 +18,8 @@ export class PublisherSequences {
     this.#logs = logs
   }
 
-  async release(publisher: number, sequence: number, log: LogId | undefined, epoch = 0): Promise<boolean> {
-    if (log !== undefined) return await this.#releaseIn(log, publisher, sequence, epoch)
-    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.sequences.position(publisher, sequence) !== undefined)
-    const known = await Promise.all(knowing.map((stripe) => stripe.release(publisher, sequence, epoch)))
-    return known.includes(true)
+  release(publisher: number, sequence: number, log: LogId | undefined, epoch = 0): Promise<boolean> {
+    return log === undefined ? this.#releaseAnywhere(publisher, sequence, epoch) : this.#releaseIn(log, publisher, sequence, epoch)
   }
 
   async forget(publishers: readonly number[]): Promise<void> {
@@ -40,8 +37,14 @@ export class PublisherSequences {
   async #releaseIn(log: LogId, publisher: number, sequence: number, epoch: number): Promise<boolean> {
     const stripe = this.#logs.get(log)
     if (stripe === undefined) return false
+    if (await stripe.release(publisher, sequence, epoch)) return true
     // Another node may lead the log, and have stored the message a moment ago.
-    const release = (): Promise<boolean> => stripe.release(publisher, sequence, epoch)
-    return (await release()) || ((await this.#logs.catchUp(log)) && (await release()))
+    return (await this.#logs.catchUp(log)) && (await stripe.release(publisher, sequence, epoch))
+  }
+
+  async #releaseAnywhere(publisher: number, sequence: number, epoch: number): Promise<boolean> {
+    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.sequences.position(publisher, sequence) !== undefined)
+    const known = await Promise.all(knowing.map((stripe) => stripe.release(publisher, sequence, epoch)))
+    return known.includes(true)
   }
 }

@@ -2,7 +2,6 @@
 // Carries what a stored log has applied into the key-value store: in order, one write at a time, each with the applied index (R8).
 // Nothing waits for it but `persist`: entries are durable in the Raft log, and readers have the tail.
 import { must } from '#base/assert'
-import { uint64Bytes } from '#base/binary/bytes'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -13,6 +12,7 @@ import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { ChunkWriter } from './chunk-builder.ts'
 import { encodeState, encodeTopic, encodeWriter, type LogKeys, type StoredState } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
+import { type PublisherSequence, StoredSequences } from './stored-sequences.ts'
 
 /** How long applied batches wait for company. */
 const LINGER_MS = 20
@@ -34,6 +34,7 @@ export interface AppliedEntry {
   /** Topics of the batch, in its order. */
   readonly topics: readonly Topic[]
   readonly operations: readonly KvOperation[]
+  readonly released?: readonly PublisherSequence[]
   /** Node whose number it has; undefined for none. */
   readonly writer: number | undefined
   /** Its records are not kept here. */
@@ -68,6 +69,7 @@ export class StateWriter {
   readonly #source: WriterSource
   readonly #backlogBytesMax: number
   readonly #cursor = new RecordCursor()
+  readonly #sequences = new StoredSequences()
   #queue: AppliedEntry[] = []
   #backlogBytes = 0
   #writing = false
@@ -119,7 +121,8 @@ export class StateWriter {
   }
 
   /** Goes on from what was stored. */
-  begin(state: StoredState): void {
+  begin(state: StoredState, sequences: Iterable<PublisherSequence>): void {
+    this.#sequences.restore(sequences)
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
     this.#appliedEnd = state.end
     this.#storedBytes = state.storedBytes
@@ -218,9 +221,10 @@ export class StateWriter {
     const operations: KvOperation[] = []
     for (const entry of entries) {
       for (const operation of entry.operations) operations.push(operation)
+      if (entry.released !== undefined) for (const { publisher, sequence } of entry.released) this.#sequences.release(publisher, sequence)
       if (entry.isCut === true && !this.#chunk.isEmpty) this.#closeChunk(operations)
       if (entry.batch === undefined) continue
-      if (entry.batch.hasSequences) this.#encodeSequences(entry.batch, operations)
+      if (entry.batch.hasSequences) this.#noteSequences(entry.batch)
       if (entry.isPassing === true) {
         this.#saveNames(entry.topics, operations)
         continue
@@ -230,6 +234,7 @@ export class StateWriter {
       this.#chunk.add(entry.batch, entry.topics, entry.end, entry.index)
     }
     if (!this.#chunk.isEmpty) this.#closeChunk(operations)
+    this.#sequences.takeChanges(this.#keys, operations)
     this.#saveWriters(entries, operations)
     return operations
   }
@@ -246,13 +251,10 @@ export class StateWriter {
     }
   }
 
-  #encodeSequences(batch: RecordBatch, operations: KvOperation[]): void {
+  #noteSequences(batch: RecordBatch): void {
     const cursor = this.#cursor
     cursor.reset(batch)
-    while (cursor.next()) {
-      if (cursor.sequence < 0) continue
-      operations.push({ key: this.#keys.sequence(cursor.publisher, cursor.sequence), value: uint64Bytes(cursor.position) })
-    }
+    while (cursor.next()) if (cursor.sequence >= 0) this.#sequences.set(cursor.publisher, cursor.sequence, cursor.position)
   }
 
   /** Other replicas have their records, and this one is asked which topics there are. */
@@ -299,4 +301,5 @@ export class StateWriter {
 }
 
 /** Operations without a batch count too: they are a backlog as well. */
-const sizeOf = (entry: AppliedEntry): number => (entry.batch?.bytes.length ?? 0) + 64 * entry.operations.length
+const sizeOf = (entry: AppliedEntry): number =>
+  (entry.batch?.bytes.length ?? 0) + 64 * (entry.operations.length + (entry.released?.length ?? 0))

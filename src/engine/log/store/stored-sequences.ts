@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which sequences of a log are in the key-value store, and how that changes with the next write. Most messages of QoS 2 are released within
+// milliseconds, before that write: their sequences never reach the store.
+import { uint64Bytes } from '#base/binary/bytes'
+import type { KvOperation } from '#base/port/kv'
+import type { Position } from '#contract/client/engine-client'
+import type { LogKeys } from './key-layout.ts'
+
+export interface PublisherSequence {
+  readonly publisher: number
+  readonly sequence: number
+}
+
+const RELEASED: Position = -1
+
+export class StoredSequences {
+  /** By publisher. */
+  readonly #stored = new Map<number, Set<number>>()
+  /** By publisher and sequence: the last position since the last write, or RELEASED. */
+  readonly #changes = new Map<number, Map<number, Position>>()
+
+  /** Begins anew with what the store has. */
+  restore(sequences: Iterable<PublisherSequence>): void {
+    this.#stored.clear()
+    for (const { publisher, sequence } of sequences) this.#stored.set(publisher, this.#storedOf(publisher).add(sequence))
+  }
+
+  set(publisher: number, sequence: number, position: Position): void {
+    const changes = this.#changes.get(publisher)
+    if (changes === undefined) this.#changes.set(publisher, new Map<number, Position>().set(sequence, position))
+    else changes.set(sequence, position)
+  }
+
+  release(publisher: number, sequence: number): void {
+    this.set(publisher, sequence, RELEASED)
+  }
+
+  /** Adds what brings the store up to date. */
+  takeChanges(keys: LogKeys, operations: KvOperation[]): void {
+    if (this.#changes.size === 0) return
+    for (const [publisher, changes] of this.#changes) {
+      const stored = this.#storedOf(publisher)
+      changes.forEach((position, sequence) => {
+        if (position !== RELEASED) stored.add(sequence)
+        else if (!stored.delete(sequence)) return
+        operations.push({ key: keys.sequence(publisher, sequence), value: position === RELEASED ? undefined : uint64Bytes(position) })
+      })
+      if (stored.size > 0) this.#stored.set(publisher, stored)
+      else this.#stored.delete(publisher)
+    }
+    this.#changes.clear()
+  }
+
+  #storedOf(publisher: number): Set<number> {
+    return this.#stored.get(publisher) ?? new Set()
+  }
+}
