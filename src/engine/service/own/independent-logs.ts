@@ -5,24 +5,20 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
-import type { Logger } from '#base/port/logger'
-import type { Counter } from '#base/port/metrics'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
-import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
+import { LogsOnDisk } from './logs-on-disk.ts'
+import { OwnLogLimit, type OwnLogLimitPorts } from './own-log-limit.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 
-export interface IndependentLogsPorts {
+export interface IndependentLogsPorts extends OwnLogLimitPorts {
   readonly kv: Kv
   readonly clock: Clock
-  readonly logger: Logger
   readonly crash: (reason: Error) => void
-  /** Counts topics that share a log because there are too many that have their own. */
-  readonly refused: Counter
 }
 
 interface IndependentLog {
@@ -41,13 +37,12 @@ export class IndependentLogs implements OwnLogs {
   readonly #groups: LogGroups
   readonly #table: LogTable
   readonly #care: LogCare
+  readonly #limit: OwnLogLimit
+  readonly #onDisk: LogsOnDisk
   readonly #logs = new Map<LogId, IndependentLog>()
   /** Creations and removals that are under way. */
   readonly #work = new Set<Promise<void>>()
-  #countMax: number
   #nextId: LogId
-  /** That there are too many is told once. */
-  #toldFull = false
   #stopping = false
 
   constructor(
@@ -63,20 +58,18 @@ export class IndependentLogs implements OwnLogs {
     this.#groups = groups
     this.#table = table
     this.#care = care
-    this.#countMax = countMax
+    this.#limit = new OwnLogLimit(ports, countMax)
+    this.#onDisk = new LogsOnDisk(ports, groups)
     this.#nextId = table.firstIndependent
   }
 
   setCountMax(countMax: number): void {
-    this.#countMax = countMax
-    this.#toldFull = false
+    this.#limit.set(countMax)
   }
 
   async start(): Promise<void> {
     const { logs, nextId } = await this.#meta.logs()
-    const first = this.#table.firstIndependent
-    const left = (await this.#groups.leftovers()).filter((log) => log >= first)
-    const onDisk = new Set([...left, ...(await storedLogs(this.#ports.kv, first))].sort((a, b) => a - b))
+    const onDisk = new Set(await this.#onDisk.list(this.#table.firstIndependent))
     this.#nextId = Math.max(this.#nextId, nextId, ...[...onDisk].map((log) => log + 1))
     const opening: Promise<void>[] = []
     for (const entry of logs) {
@@ -86,17 +79,14 @@ export class IndependentLogs implements OwnLogs {
       onDisk.delete(entry.id)
     }
     await Promise.all(opening)
-    for (const log of onDisk) await this.#finish(log, nextId)
+    for (const log of onDisk) await this.#onDisk.finishRemoval({ log, nextId })
     if (logs.length > 0) this.#ports.logger.log('info', 'took up the logs that belong to one topic', { logs: logs.length })
   }
 
   obtain(storage: StorageType, topic: string): LogId | undefined {
     const own = this.#table.named(storage, topic)?.machine.log
     if (own !== undefined || this.#stopping) return own
-    if (this.#logs.size - this.#table.partitionCount >= this.#countMax) {
-      this.#tellFull()
-      return undefined
-    }
+    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.partitionCount })) return undefined
     const log = this.#add({ id: this.#nextId++, storage, topic, createdAtMs: this.#ports.clock.realtime() })
     this.#begin(log)
     return log.entry.id
@@ -212,7 +202,7 @@ export class IndependentLogs implements OwnLogs {
       )
     }
     await this.#forget(log)
-    await this.#discard(entry.id, stripe)
+    await this.#onDisk.discard(entry.id, stripe)
     this.#ports.logger.log('info', 'removed a log', { log: entry.id, storage: entry.storage, topic: entry.topic })
   }
 
@@ -234,32 +224,5 @@ export class IndependentLogs implements OwnLogs {
       const { logs } = await this.#meta.logs()
       return logs.every(({ id }) => id !== entry.id)
     }
-  }
-
-  /** First the group, so that nothing is written any more. */
-  async #discard(log: LogId, stripe?: Stripe): Promise<void> {
-    await this.#groups.remove(log)
-    await stripe?.ended()
-    await removeStoredLog(this.#ports.kv, log)
-  }
-
-  /** What is on the disk of a log that is not in the catalogue: it was removed, or nothing is known of it, and then it is kept. */
-  async #finish(log: LogId, nextId: LogId): Promise<void> {
-    const { logger } = this.#ports
-    if (log >= nextId) {
-      logger.log('warn', 'there is data of a log that the catalogue does not know; it is kept, and not served', { log })
-      return
-    }
-    logger.log('info', 'finishing the removal of a log', { log })
-    await this.#discard(log)
-  }
-
-  #tellFull(): void {
-    this.#ports.refused.add(1)
-    if (this.#toldFull) return
-    this.#toldFull = true
-    this.#ports.logger.log('warn', 'there are as many independent logs as engine.independent_logs_max allows: further topics share a log', {
-      logs: this.#logs.size - this.#table.partitionCount,
-    })
   }
 }

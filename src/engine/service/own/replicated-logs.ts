@@ -9,13 +9,14 @@ import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, t
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { WaitingAppends } from '../../log/append/waiting-appends.ts'
-import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { STRIPE_REPLICAS } from '../replica-counts.ts'
 import type { IndependentLogsPorts } from './independent-logs.ts'
 import { stripeNamed } from './late-stripe.ts'
+import { LogsOnDisk } from './logs-on-disk.ts'
+import { OwnLogLimit } from './own-log-limit.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
 
 export interface ReplicatedLogsOptions {
@@ -51,6 +52,8 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   readonly #groups: LogGroups
   readonly #table: LogTable
   readonly #care: LogCare
+  readonly #limit: OwnLogLimit
+  readonly #onDisk: LogsOnDisk
   readonly #logs = new Map<LogId, ReplicatedLog>()
   /** By storage type and name. */
   readonly #wanted = new Map<string, WantedLog>()
@@ -58,9 +61,6 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   #nextProvisional = PROVISIONAL_LOGS
   /** What is under way. None of these rejects. */
   readonly #work = new Set<Promise<void>>()
-  #countMax: number
-  /** That there are too many is told once. */
-  #toldFull = false
   #isStopping = false
 
   constructor(ports: IndependentLogsPorts, options: ReplicatedLogsOptions, groups: LogGroups, table: LogTable, care: LogCare) {
@@ -69,23 +69,21 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     this.#groups = groups
     this.#table = table
     this.#care = care
-    this.#countMax = options.countMax
+    this.#limit = new OwnLogLimit(ports, options.countMax)
+    this.#onDisk = new LogsOnDisk(ports, groups)
   }
 
   setCountMax(countMax: number): void {
-    this.#countMax = countMax
-    this.#toldFull = false
+    this.#limit.set(countMax)
   }
 
   async start(): Promise<void> {
-    const first = this.#table.firstIndependent
     const { logs, nextId } = await this.#options.directory.follow(this)
-    const left = (await this.#groups.leftovers()).filter((log) => log >= first)
-    const onDisk = new Set([...left, ...(await storedLogs(this.#ports.kv, first))])
+    const onDisk = await this.#onDisk.list(this.#table.firstIndependent)
     this.added(logs)
     await Promise.all([...this.#logs.values()].map(({ work }) => work))
     const known = new Set(logs.map(({ id }) => id))
-    for (const log of [...onDisk].sort((a, b) => a - b)) if (!known.has(log) && !this.#logs.has(log)) await this.#finish(log, nextId)
+    for (const log of onDisk) if (!known.has(log) && !this.#logs.has(log)) await this.#onDisk.finishRemoval({ log, nextId })
     if (logs.length > 0) this.#ports.logger.log('info', 'took up the logs that belong to one topic', { logs: logs.length })
   }
 
@@ -104,10 +102,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     if (storage === 'memory') return undefined
     const known = this.#knownAs(storage, topic)
     if (known !== undefined || this.#isStopping) return known
-    if (this.#logs.size - this.#table.partitionCount + this.#wanted.size >= this.#countMax) {
-      this.#tellFull()
-      return undefined
-    }
+    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.partitionCount, wanted: this.#wanted.size })) return undefined
     return this.#want(storage, topic)
   }
 
@@ -182,7 +177,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     const closed = this.#care.closed(stripe)
     log.work = this.#track(
       Promise.all([log.work, closed]).then(async () => {
-        await this.#discard(id, stripe)
+        await this.#onDisk.discard(id, stripe)
         this.#ports.logger.log('info', 'removed a log', { log: id, storage: entry.storage, topic: entry.topic })
       }),
     )
@@ -259,32 +254,6 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     this.#work.add(tracked)
     void tracked.then(() => this.#work.delete(tracked))
     return work
-  }
-
-  /** First the group, so that nothing is written any more. */
-  async #discard(log: LogId, stripe?: Stripe): Promise<void> {
-    await this.#groups.remove(log)
-    await stripe?.ended()
-    await removeStoredLog(this.#ports.kv, log)
-  }
-
-  /** What is on the disk of a log that is not in the catalogue: it was removed while this node was away, or nothing is known of it, and then it is kept. */
-  async #finish(log: LogId, nextId: LogId): Promise<void> {
-    const { logger } = this.#ports
-    if (log >= nextId) logger.log('warn', 'there is data of a log that the catalogue does not know; it is kept, and not served', { log })
-    else {
-      logger.log('info', 'finishing the removal of a log', { log })
-      await this.#discard(log)
-    }
-  }
-
-  #tellFull(): void {
-    this.#ports.refused.add(1)
-    if (this.#toldFull) return
-    this.#toldFull = true
-    this.#ports.logger.log('warn', 'there are as many independent logs as engine.independent_logs_max allows: further topics share a log', {
-      logs: this.#logs.size - this.#table.partitionCount,
-    })
   }
 }
 

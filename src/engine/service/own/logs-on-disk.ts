@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the logs that come and go have on the disk of this node. It is deleted only when the catalogue has struck the log out (R50).
+import type { Kv } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
+import type { LogId } from '#contract/client/engine-client'
+import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { LogGroups } from './own-logs.ts'
+
+export class LogsOnDisk {
+  readonly #kv: Kv
+  readonly #logger: Logger
+  readonly #groups: LogGroups
+
+  constructor({ kv, logger }: { readonly kv: Kv; readonly logger: Logger }, groups: LogGroups) {
+    this.#kv = kv
+    this.#logger = logger
+    this.#groups = groups
+  }
+
+  /** At the start: the logs from `first` on that have files or keys, in ascending order. */
+  async list(first: LogId): Promise<readonly LogId[]> {
+    const withFiles = (await this.#groups.leftovers()).filter((log) => log >= first)
+    return [...new Set([...withFiles, ...(await storedLogs(this.#kv, first))])].sort((a, b) => a - b)
+  }
+
+  /** Removes the group first, so that nothing is written any more. */
+  async discard(log: LogId, stripe?: Stripe): Promise<void> {
+    await this.#groups.remove(log)
+    await stripe?.ended()
+    await removeStoredLog(this.#kv, log)
+  }
+
+  /** For a log that the catalogue lacks. Below the catalogue's `nextId` it was removed, and its data goes; otherwise nothing is known of it, and it is kept. */
+  async finishRemoval({ log, nextId }: { readonly log: LogId; readonly nextId: LogId }): Promise<void> {
+    if (log >= nextId) {
+      this.#logger.log('warn', 'there is data of a log that the catalogue does not know; it is kept, and not served', { log })
+      return
+    }
+    this.#logger.log('info', 'finishing the removal of a log', { log })
+    await this.discard(log)
+  }
+}
