@@ -1,19 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The groups of logs that come and go, in the host that runs. Those of type segment that belong to one topic have a log store of their own, in a directory below the data path.
+import { Slots } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { StorageType } from '#contract/client/engine-client'
 import type { EntryReader, LogGroups, OpenedGroup, SegmentPressure, SharedGroup } from '#engine'
-import {
-  BoundedDisk,
-  type EntryCopies,
-  FileLogStore,
-  type LogPressure,
-  type LogStore,
-  type RaftHost,
-  Slots,
-  type StateMachine,
-} from '#raft'
+import { BoundedDisk, type EntryCopies, FileLogStore, type LogPressure, type LogStore, type RaftHost, type StateMachine } from '#raft'
 
 /** Where the groups of each storage type have their log. */
 const STORE_OF = Object.freeze({ memory: 'ephemeral', rocksdb: 'durable', segment: 'retained' } as const)

@@ -20,7 +20,6 @@ export { type FileLogOptions, FileLogStore } from './log/file/file-log-store.ts'
 export { MemoryLogStore } from './log/memory/memory-log-store.ts'
 export { PatientDisk } from './log/patient-disk.ts'
 export { PatientKv } from './log/patient-kv.ts'
-export { Slots } from './log/slots.ts'
 export { roomToStart, SpareFile } from './log/spare-file.ts'
 export type {
   CopiedFile,

@@ -29,25 +29,27 @@ export class Connections<C extends DatabaseConnection> {
   }
 
   use<T>(signal: AbortSignal, work: (connection: C) => Promise<T>): Promise<T> {
-    return this.#slots.run(signal, async () => {
-      const idle = this.#take()
-      const life = idle?.life ?? new AbortController()
-      const run = async (): Promise<readonly [C, T]> => {
-        const connection = idle?.connection ?? (await this.#connect(life.signal))
-        return [connection, await work(connection)]
-      }
-      try {
-        // The slot does not depend on a client library that notices the end of its socket.
-        const [connection, result] = await untilAborted(signal, run())
-        this.#idle.push({ connection, life, sinceMs: this.#clock.monotonic() })
-        return result
-      } catch (error) {
-        life.abort()
-        // The others lead to the same server, which may be gone, or a replica by now.
-        this.closeIdle()
-        throw error
-      }
-    })
+    return this.#slots.run(() => this.#use(signal, work), { signal })
+  }
+
+  async #use<T>(signal: AbortSignal, work: (connection: C) => Promise<T>): Promise<T> {
+    const idle = this.#take()
+    const life = idle?.life ?? new AbortController()
+    const run = async (): Promise<readonly [C, T]> => {
+      const connection = idle?.connection ?? (await this.#connect(life.signal))
+      return [connection, await work(connection)]
+    }
+    try {
+      // The slot does not depend on a client library that notices the end of its socket.
+      const [connection, result] = await untilAborted(signal, run())
+      this.#idle.push({ connection, life, sinceMs: this.#clock.monotonic() })
+      return result
+    } catch (error) {
+      life.abort()
+      // The others lead to the same server, which may be gone, or a replica by now.
+      this.closeIdle()
+      throw error
+    }
   }
 
   closeIdle(): void {

@@ -1,43 +1,97 @@
 // SPDX-License-Identifier: Apache-2.0
-// A limit on how much runs at a time. The rest waits in the order of its coming.
+// A limit on how much work runs at a time, by count and optionally by bytes. The rest waits in the order of its arrival.
+
+export interface SlotClaim {
+  /** What the work counts towards `bytesMax`. */
+  readonly bytes?: number
+  /** Work that has not begun rejects with its reason. Work that has begun keeps its slot until it ends, whatever the signal says. */
+  readonly signal?: AbortSignal
+}
+
+/** Linked both ways: a hundred thousand may wait, and any of them may give up. */
+interface Waiter {
+  readonly bytes: number
+  readonly admit: () => void
+  readonly refuse: (reason: unknown) => void
+  readonly signal: AbortSignal | undefined
+  readonly giveUp: () => void
+  previous: Waiter | undefined
+  next: Waiter | undefined
+}
 
 export class Slots {
-  #free: number
-  /** A set keeps its order, and lets go of those who give up. */
-  readonly #waiting = new Set<() => void>()
+  readonly #countMax: number
+  readonly #bytesMax: number
+  #count = 0
+  #bytes = 0
+  #first: Waiter | undefined
+  #last: Waiter | undefined
+  #waitingCount = 0
 
-  constructor(count: number) {
-    this.#free = count
+  /** Work of more than `bytesMax` runs alone. */
+  constructor(countMax: number, { bytesMax = Number.POSITIVE_INFINITY }: { readonly bytesMax?: number } = {}) {
+    this.#countMax = countMax
+    this.#bytesMax = bytesMax
   }
 
-  /** Rejects with the reason of `signal` when that comes before a slot. Work that has begun keeps its slot until it ends, whatever the signal says. */
-  async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    signal.throwIfAborted()
-    if (this.#free > 0) this.#free--
-    else await this.#wait(signal)
+  get waitingCount(): number {
+    return this.#waitingCount
+  }
+
+  /** `work` must not wait for other work of these slots. */
+  async run<T>(work: () => Promise<T>, { bytes = 0, signal }: SlotClaim = {}): Promise<T> {
+    signal?.throwIfAborted()
+    if (this.#first !== undefined || !this.#take(bytes)) await this.#wait(bytes, signal)
     try {
-      signal.throwIfAborted()
+      signal?.throwIfAborted()
       return await work()
     } finally {
-      const [next] = this.#waiting
-      if (next === undefined) this.#free++
-      else next()
+      this.#count--
+      this.#bytes -= bytes
+      this.#admitWaiting()
     }
   }
 
-  #wait(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve, reject) => {
+  /** Work that has not begun rejects with the error. */
+  refuseWaiting(error: Error): void {
+    while (this.#first !== undefined) this.#remove(this.#first).refuse(error)
+  }
+
+  #take(bytes: number): boolean {
+    if (this.#count > 0 && (this.#count >= this.#countMax || this.#bytes + bytes > this.#bytesMax)) return false
+    this.#count++
+    this.#bytes += bytes
+    return true
+  }
+
+  #admitWaiting(): void {
+    while (this.#first !== undefined && this.#take(this.#first.bytes)) this.#remove(this.#first).admit()
+  }
+
+  #wait(bytes: number, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((admit, refuse) => {
       const giveUp = (): void => {
-        this.#waiting.delete(begin)
-        reject(signal.reason)
+        this.#remove(waiter).refuse(signal?.reason)
+        // Smaller work may have waited behind it.
+        this.#admitWaiting()
       }
-      const begin = (): void => {
-        this.#waiting.delete(begin)
-        signal.removeEventListener('abort', giveUp)
-        resolve()
-      }
-      this.#waiting.add(begin)
-      signal.addEventListener('abort', giveUp, { once: true })
+      const waiter: Waiter = { bytes, admit, refuse, signal, giveUp, previous: this.#last, next: undefined }
+      if (this.#last === undefined) this.#first = waiter
+      else this.#last.next = waiter
+      this.#last = waiter
+      this.#waitingCount++
+      signal?.addEventListener('abort', giveUp)
     })
+  }
+
+  #remove(waiter: Waiter): Waiter {
+    const { previous, next, signal, giveUp } = waiter
+    if (previous === undefined) this.#first = next
+    else previous.next = next
+    if (next === undefined) this.#last = previous
+    else next.previous = previous
+    this.#waitingCount--
+    signal?.removeEventListener('abort', giveUp)
+    return waiter
   }
 }

@@ -50,7 +50,7 @@ export class NodeBackends implements Backends {
     const own = new Slots(THREADS_OF_ONE)
     const directory =
       this.#directories.get(absolute) ??
-      new NodeDirectory(absolute, { run: (signal, work) => own.run(signal, () => this.#threads.run(signal, work)) })
+      new NodeDirectory(absolute, { run: (work, claim) => own.run(() => this.#threads.run(work, claim), claim) })
     this.#directories.set(absolute, directory)
     return directory
   }

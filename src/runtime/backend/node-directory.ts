@@ -98,9 +98,8 @@ export class NodeDirectory implements OutsideDirectory {
 
   #call<T>(tried: string, path: string, signal: AbortSignal, work: (full: string) => Promise<T>): Promise<T> {
     const full = resolve(this.#root, path)
-    return this.#threads.run(signal, () =>
-      work(full).catch((cause) => Promise.reject(isPlatformError(cause) ? cause : fileError(tried, full, cause))),
-    )
+    const fail = (cause: Error): Promise<never> => Promise.reject(isPlatformError(cause) ? cause : fileError(tried, full, cause))
+    return this.#threads.run(() => work(full).catch(fail), { signal })
   }
 }
 

@@ -60,10 +60,11 @@ export class Bucket {
       .join('&')
     const sha256 = await backends.digest('sha256', body)
     const md5 = method === 'PUT' ? { 'content-md5': (await backends.digest('md5', body)).toString('base64') } : {}
-    return await this.#slots.run(signal, () => {
+    const send = (): Promise<WebAnswer> => {
       const signed = signS3(hashing, clock.realtime(), this.#key, { method, url, headers: { ...headers, ...md5 }, sha256 })
       return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, ANSWER_BYTES) }, signal)
-    })
+    }
+    return await this.#slots.run(send, { signal })
   }
 
   refusal(answer: WebAnswer): PlatformError {

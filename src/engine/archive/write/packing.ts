@@ -2,13 +2,13 @@
 // Decides when the logs that this node leads get their next pack. Each archive is written to on its own, so one that hangs holds up no other.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { Slots } from '#base/pace/slots'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { ArchiveContext } from '../archive-context.ts'
-import { Gate } from '../pack/cache/gate.ts'
 import { Backlog } from './backlog.ts'
 import type { Packer } from './packer.ts'
 
@@ -44,7 +44,7 @@ export class Packing {
   readonly #onDamage: (log: LogId, position: Position) => void
   readonly #works = new Map<Series, Work>()
   /** By archive. */
-  readonly #gates = new Map<string, Gate>()
+  readonly #slots = new Map<string, Slots>()
   readonly #underWay = new Set<Promise<void>>()
 
   /** `onDamage`: local records from there on could not be read. */
@@ -171,9 +171,9 @@ export class Packing {
     if (first === undefined) return false
     const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, work.isPressed ? 0 : plan().shortestLocalAgeMs(archive.name)))
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < ageMsMax) return false
-    const gate = this.#gates.get(archive.name) ?? new Gate({ countMax: PACKS_AT_ONCE })
-    this.#gates.set(archive.name, gate)
-    return await gate.run(0, async () =>
+    const slots = this.#slots.get(archive.name) ?? new Slots(PACKS_AT_ONCE)
+    this.#slots.set(archive.name, slots)
+    return await slots.run(async () =>
       series.progress.end === from ? await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes) : true,
     )
   }

@@ -4,6 +4,7 @@
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Slots } from '#base/pace/slots'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Entry, GroupId, LogIndex, Term } from '../../core/message.ts'
@@ -21,7 +22,6 @@ import type {
   RecoveredGroup,
   StoredGroup,
 } from '../../log-store.ts'
-import type { Slots } from '../slots.ts'
 import { type EncodedFrame, encodeFrame, sealFrame } from './append.ts'
 import { CleanEndFile } from './clean-end.ts'
 import { encodeSegmentHeader, FRAME, type LogPosition, segmentName } from './frame.ts'

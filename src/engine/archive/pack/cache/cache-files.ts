@@ -2,11 +2,11 @@
 // The disk cache: a few files that are filled one after the other and removed whole, the least recently used first (D-932). What is in them is known in memory only, so nothing is
 // synced and a start removes them. No failure of the disk leaves this file: the caller is told that the bytes are not here.
 import { ignoreFailure, isPlatformError } from '#base/error'
+import { Slots } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import { Exclusive } from '../../../log/care/exclusive.ts'
-import { Gate } from './gate.ts'
 
 /** Who has bytes in a file. */
 export interface Tenant {
@@ -54,7 +54,7 @@ export class CacheFiles {
   /** The least recently used first. */
   readonly #files = new Set<CacheFile>()
   readonly #changes = new Exclusive()
-  readonly #reads = new Gate({ countMax: READS_MAX })
+  readonly #reads = new Slots(READS_MAX)
   /** In the order of their arrival. */
   readonly #waiting: Write[] = []
   #filling: CacheFile | undefined
@@ -110,7 +110,7 @@ export class CacheFiles {
   /** Undefined when the bytes can't be had. The caller checks those that it gets. */
   async read({ file, offset }: FilePlace, skipped: number, length: number): Promise<Buffer | undefined> {
     const read = this.#reads
-      .run(length, async () => (this.#files.has(file) ? await file.handle.read(offset + skipped, length) : undefined))
+      .run(async () => (this.#files.has(file) ? await file.handle.read(offset + skipped, length) : undefined))
       .catch(ignoreFailure)
     file.reads.add(read)
     const bytes = await read

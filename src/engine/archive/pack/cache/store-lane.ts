@@ -2,9 +2,9 @@
 // The limits on the work for one store. Each store has its own, so that one that hangs holds up no other.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { Slots } from '#base/pace/slots'
 import type { ByteRange, PackStore } from '#contract/client/pack-store'
 import type { PackMetrics } from '../pack-metrics.ts'
-import { Gate } from './gate.ts'
 
 const MIB = 1024 * 1024
 /** Each session waits with one read at most. */
@@ -17,13 +17,13 @@ const LARGE_BYTES = 2 * MIB
 export class StoreLane {
   readonly #store: PackStore
   readonly #metrics: PackMetrics
-  readonly #requests = new Gate({ countMax: 24, bytesMax: 24 * MIB })
+  readonly #requests = new Slots(24, { bytesMax: 24 * MIB })
   /** Apart from the others: local records wait for a confirmation before they make room. */
-  readonly #confirmations = new Gate({ countMax: 4 })
+  readonly #confirmations = new Slots(4)
   /** Reads, by the bytes of the cells that they hold. */
-  readonly #reads = new Gate({ countMax: 64, bytesMax: 32 * MIB })
+  readonly #reads = new Slots(64, { bytesMax: 32 * MIB })
   /** Packs that are fetched before a reader comes to them. */
-  readonly #expected = new Gate({ countMax: 16 })
+  readonly #expected = new Slots(16)
   #largeGuessCount = 0
   #closedBy: Error | undefined
 
@@ -38,21 +38,21 @@ export class StoreLane {
   }
 
   request(name: string, range: ByteRange): Promise<Buffer> {
-    return this.#requests.run(range.length, () => this.#ask(name, range))
+    return this.#requests.run(() => this.#ask(name, range), { bytes: range.length })
   }
 
   requestUrgently(name: string, range: ByteRange): Promise<Buffer> {
-    return this.#confirmations.run(range.length, () => this.#ask(name, range))
+    return this.#confirmations.run(() => this.#ask(name, range))
   }
 
   async admitRead<T>(bytes: number, read: () => Promise<T>): Promise<T> {
     if (this.#reads.waitingCount >= READS_WAITING_MAX)
       throw new PlatformError(ERROR_CODES.unreachable, `${READS_WAITING_MAX} reads wait for the archive already; try again later`)
-    return await this.#reads.run(bytes, read)
+    return await this.#reads.run(read, { bytes })
   }
 
   admitExpected(fetch: () => Promise<void>): Promise<void> {
-    return this.#expected.run(0, fetch)
+    return this.#expected.run(fetch)
   }
 
   /** Fetches so many bytes on a guess. False, without fetching, when there is more urgent work. */
@@ -73,7 +73,7 @@ export class StoreLane {
   }
 
   #refuseWaiting(error: Error): void {
-    for (const gate of [this.#requests, this.#confirmations, this.#reads, this.#expected]) gate.refuseWaiting(error)
+    for (const slots of [this.#requests, this.#confirmations, this.#reads, this.#expected]) slots.refuseWaiting(error)
   }
 
   async #ask(name: string, { offset, length }: ByteRange): Promise<Buffer> {
