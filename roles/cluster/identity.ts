@@ -4,12 +4,13 @@
 // The file has two lines: JSON {"version", "diskId", "settings"}, and the CRC-32C of the first in hexadecimal. It is written once, before anything
 // else is, and read at each start, before anything else is opened.
 import { assert } from '#base/assert'
-import { crc32c } from '#base/binary/crc32c'
 import { type Config, type KeyPlace, keysOf, SCHEMA } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
 import type { Random } from '#base/port/random'
+import { replaceFile } from '#base/replace-file'
+import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
 
 export interface Identity {
   /** Unique in the world, and never the same again: a node that lost its data is another member (R35). */
@@ -26,8 +27,6 @@ export interface IdentityPlace {
 }
 
 export const IDENTITY_FILE = 'identity'
-/** What a crash while it is written leaves. */
-const UNFINISHED = 'identity.new'
 const VERSION = 1
 const BYTES_MAX = 65_536
 const FIXED: readonly KeyPlace[] = keysOf(SCHEMA).filter(({ key }) => key.fixed)
@@ -41,7 +40,7 @@ export async function openIdentity(disk: Disk, random: Random, config: Config, p
   if (!(await disk.exists(IDENTITY_FILE))) {
     await requireNoData(disk, place)
     const identity = { diskId: drawUuid(random), settings: new Map(FIXED.map((fixed) => [fixed.path, configured(config, fixed)])) }
-    await writeIdentity(disk, identity)
+    await replaceFile(disk, IDENTITY_FILE, encodeIdentity(identity))
     return identity
   }
   return acceptIdentity(await readIdentity(disk), config, dataPath)
@@ -86,20 +85,6 @@ function mismatchesOf({ settings }: Identity, config: Config): readonly string[]
 const configured = (config: Config, { names }: KeyPlace): unknown =>
   names.reduce<unknown>((section, name) => (section as Readonly<Record<string, unknown>>)[name], config)
 
-/** A file appears whole or not at all: written beside its place, then renamed. */
-async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
-  if (await disk.exists(UNFINISHED)) await disk.remove(UNFINISHED)
-  const file = await disk.open(UNFINISHED, 'create')
-  try {
-    await file.write(0, [encodeIdentity(identity)])
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-  await disk.rename(UNFINISHED, IDENTITY_FILE)
-  await disk.syncDirectory('')
-}
-
 async function readIdentity(disk: Disk): Promise<Buffer> {
   const file = await disk.open(IDENTITY_FILE, 'open')
   try {
@@ -110,28 +95,19 @@ async function readIdentity(disk: Disk): Promise<Buffer> {
 }
 
 export function encodeIdentity({ diskId, settings }: Identity): Buffer {
-  const line = JSON.stringify({ version: VERSION, diskId, settings: Object.fromEntries(settings) })
-  const bytes = Buffer.from(`${line}\n${checksum(line)}\n`)
+  const bytes = encodeCheckedJson({ version: VERSION, diskId, settings: Object.fromEntries(settings) })
   assert(bytes.length < BYTES_MAX, 'an identity is small')
   return bytes
 }
 
 export function decodeIdentity(bytes: Buffer): Identity | 'damaged' | 'newer' {
-  const [line = '', sum, end] = bytes.toString().split('\n')
-  if (sum !== checksum(line) || end !== '') return 'damaged'
-  // Where the checksum holds, the bytes are what this or a newer version wrote.
-  const written = JSON.parse(line) as {
-    readonly version: number
-    readonly diskId: string
-    readonly settings: object
-  }
+  const written = decodeCheckedJson<{ readonly version: number; readonly diskId: string; readonly settings: object }>(bytes)
+  if (written === undefined) return 'damaged'
   if (written.version > VERSION) return 'newer'
   const settings = new Map(Object.entries(written.settings))
   const isKnown = (path: string): boolean => FIXED.some((fixed) => fixed.path === path)
   return [...settings.keys()].every(isKnown) ? { diskId: written.diskId, settings } : 'newer'
 }
-
-const checksum = (line: string): string => crc32c(Buffer.from(line)).toString(16).padStart(8, '0')
 
 /** Version 4 of RFC 9562. */
 function drawUuid(random: Random): string {

@@ -2,15 +2,15 @@
 // The values that were set at run time as this node has last heard of them: it starts with them before it can ask the cluster. Two lines, as the identity has: JSON of `RuntimeValues`, and the
 // CRC-32C of the first in hexadecimal.
 
-import { crc32c } from '#base/binary/crc32c'
 import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
 import type { FileReader } from '#base/port/file-reader'
+import { replaceFile } from '#base/replace-file'
+import { encodeCheckedJson, lineChecksum } from '#base/text/checked-json'
 
 const FILE = 'runtime-values'
-const UNFINISHED = 'runtime-values.new'
 
 /** Rejects with dataDamaged: without them a node might let in whom nobody wants to let in. */
 export async function readRuntimeValues(files: FileReader, dataPath: string): Promise<RuntimeValues> {
@@ -22,24 +22,12 @@ export async function readRuntimeValues(files: FileReader, dataPath: string): Pr
     throw error
   }
   const [line = '', sum] = bytes.toString().split('\n')
-  if (sum === checksum(line)) return JSON.parse(line) as RuntimeValues
+  if (sum === lineChecksum(line)) return JSON.parse(line) as RuntimeValues
   const text = `${dataPath}/${FILE} is damaged: remove it, and the node takes the values from the cluster once it has started`
   throw new PlatformError(ERROR_CODES.dataDamaged, text)
 }
 
 /** Appears whole or not at all. */
 export async function writeRuntimeValues(disk: Disk, { version, values }: RuntimeValues): Promise<void> {
-  if (await disk.exists(UNFINISHED)) await disk.remove(UNFINISHED)
-  const line = JSON.stringify({ version, values })
-  const file = await disk.open(UNFINISHED, 'create')
-  try {
-    await file.write(0, [Buffer.from(`${line}\n${checksum(line)}\n`)])
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-  await disk.rename(UNFINISHED, FILE)
-  await disk.syncDirectory('')
+  await replaceFile(disk, FILE, encodeCheckedJson({ version, values }))
 }
-
-const checksum = (line: string): string => crc32c(Buffer.from(line)).toString(16).padStart(8, '0')

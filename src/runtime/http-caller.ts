@@ -2,25 +2,12 @@
 // Requests of the operator's commands to the admin API. Redirects are not followed: they would carry a login elsewhere.
 import { type IncomingMessage, request as requestPlain } from 'node:http'
 import { request as requestTls } from 'node:https'
+import type { AdminRequest, HttpOutcome } from '#base/port/http'
 
 /** An answer may take long, since a node waits for others. */
 const SILENCE_MS_MAX = 60_000
 
-export interface HttpRequest {
-  readonly method: string
-  readonly url: string
-  readonly headers: Readonly<Record<string, string>>
-  readonly body: string | undefined
-  /** Gets an answer that is a stream of events, as it comes; its `body` is empty then. */
-  readonly onEvents?: ((text: string) => void) | undefined
-}
-
-export type HttpOutcome =
-  | { readonly kind: 'answered'; readonly status: number; readonly contentType: string; readonly body: string }
-  /** `reason` is the code of the system or of the parser. */
-  | { readonly kind: 'failed'; readonly reason: string }
-
-export function sendHttp({ method, url, headers, body, onEvents }: HttpRequest): Promise<HttpOutcome> {
+export function sendHttp({ method, url, headers, body, onEvents }: AdminRequest): Promise<HttpOutcome> {
   return new Promise((resolve) => {
     const fail = (error: NodeJS.ErrnoException): void => resolve({ kind: 'failed', reason: error.code ?? error.message })
     const send = url.startsWith('https:') ? requestTls : requestPlain

@@ -6,9 +6,10 @@ import { request as requestTls } from 'node:https'
 import * as path from 'node:path'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { AdminRequest, HttpOutcome } from '#base/port/http'
 import { fileError } from './file/file-error.ts'
 import { FileSystemSpace } from './file/file-system-space.ts'
-import { type HttpOutcome, type HttpRequest, outcomeOf } from './http-caller.ts'
+import { outcomeOf } from './http-caller.ts'
 
 /** A node that is asked for a file may first have to hear from others, and then rests between two pieces of it. */
 const SILENCE_MS_MAX = 60_000
@@ -18,7 +19,7 @@ const MIB = 1024 * 1024
  * `place` is the file, or a directory in which it gets the name that the server proposes. `verify` is given the name of the finished file and resolves with the answer to the caller, as JSON. Answers
  * that are no file are handed back as they are. Rejects with what is wrong with the place, or the file.
  */
-export async function downloadHttp(request: HttpRequest, place: string, verify: (name: string) => Promise<string>): Promise<HttpOutcome> {
+export async function downloadHttp(request: AdminRequest, place: string, verify: (name: string) => Promise<string>): Promise<HttpOutcome> {
   const response = await begin(request)
   if ('kind' in response) return response
   if (!response.headers['content-type']?.startsWith('application/octet-stream')) return outcomeOf(response)
@@ -31,7 +32,7 @@ export async function downloadHttp(request: HttpRequest, place: string, verify: 
   }
 }
 
-function begin({ method, url, headers }: HttpRequest): Promise<IncomingMessage | HttpOutcome> {
+function begin({ method, url, headers }: AdminRequest): Promise<IncomingMessage | HttpOutcome> {
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? requestTls : requestPlain
     const request = send(url, { method, headers, timeout: SILENCE_MS_MAX }, resolve)

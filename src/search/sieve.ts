@@ -2,9 +2,9 @@
 // Runs in the thread of searches: parses payloads, evaluates expressions, and adds up values.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseJson } from '#base/text/json'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Mistake } from '#contract/client/search-client'
-import { payloadJson } from '#contract/record/payload'
 import { batchLengthOf, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { compileExpression, type Expression, type ExpressionInput } from './expression.ts'
 import type { Cell, Criteria, Grouping, JobRecords, Matches, SieveJob, Sums, Tally } from './sieve-job.ts'
@@ -159,7 +159,7 @@ class CurrentMessage implements ExpressionInput {
   }
 
   get json(): unknown {
-    if (this.#json === UNPARSED) this.#json = payloadJson(this.payload)
+    if (this.#json === UNPARSED) this.#json = parseJson(this.payload)
     return this.#json
   }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests to servers of others that the configuration names: a webhook, a collector of traces.
+// Requests by HTTP: of a node to servers that its configuration names, such as a webhook, and of `robustmq ctl` to the admin API.
 
 export interface HttpRequest {
   readonly method: string
@@ -10,9 +10,15 @@ export interface HttpRequest {
   readonly timeoutMs: number
 }
 
+export interface AdminRequest extends Pick<HttpRequest, 'method' | 'url' | 'headers'> {
+  readonly body: string | undefined
+  /** Gets an answer that is a stream of events, as it comes; its `body` is empty then. */
+  readonly onEvents?: ((text: string) => void) | undefined
+}
+
 export type HttpOutcome =
   | { readonly kind: 'answered'; readonly status: number; readonly contentType: string; readonly body: string }
-  /** `reason` is the code of the system or of the parser. */
+  /** `reason` is the code of the system or of the parser: ECONNREFUSED, ETIMEDOUT, HPE_INVALID_CONSTANT. */
   | { readonly kind: 'failed'; readonly reason: string }
 
 export interface HttpClient {

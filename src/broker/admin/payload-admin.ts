@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads in answers of the admin API. They are any bytes, and may be large.
 import { z } from 'zod'
+import { parseJson } from '#base/text/json'
 import { JSON_VALUE } from '#contract/http/route'
 
 /** Bytes of a payload that are shown. */
@@ -34,13 +35,8 @@ export function payloadIn(form: PayloadForm, payload: Buffer, payloadBytes = pay
   if (form === 'hex' || form === 'base64') return { payload: shown.toString(form), payloadEncoding: form, payloadBytes }
   const text = textOf(shown, payloadBytes > shown.length)
   if (text === undefined) return { payload: shown.toString('base64'), payloadEncoding: 'base64', payloadBytes }
-  if (form === 'json') {
-    try {
-      return { payload: JSON.parse(text), payloadEncoding: 'json', payloadBytes }
-    } catch {
-      // Not JSON: it is shown as the text that it is.
-    }
-  }
+  const json = form === 'json' ? (parseJson(text) as ShownPayload['payload'] | undefined) : undefined
+  if (json !== undefined) return { payload: json, payloadEncoding: 'json', payloadBytes }
   return { payload: text, payloadEncoding: 'text', payloadBytes }
 }
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls of the admin API, and its failures in words that say what to do.
 
+import type { HttpOutcome } from '#base/port/http'
+import { parseJson } from '#base/text/json'
 import { printable } from '../text/terminal-text.ts'
 import type { Command } from './command.ts'
 import { optionsOf } from './command-line.ts'
-import type { HttpOutcome, Shell } from './shell.ts'
+import type { Shell } from './shell.ts'
 
 /** Whom to ask, and as whom. */
 export interface Target {
@@ -118,12 +120,7 @@ function unreachable(url: string, reason: string): string {
 }
 
 function jsonOf({ contentType, body }: Extract<HttpOutcome, { kind: 'answered' }>): unknown {
-  if (!/\bjson\b/.test(contentType)) return undefined
-  try {
-    return JSON.parse(body)
-  } catch {
-    return undefined
-  }
+  return /\bjson\b/.test(contentType) ? parseJson(body) : undefined
 }
 
 const failed = (problem: string, code: string): Answer => ({ kind: 'failed', problem, isUsage: false, code })

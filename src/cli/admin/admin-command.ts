@@ -3,6 +3,7 @@
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
 import type { Aggregate } from '#contract/client/search-client'
 import { printable, printableJson } from '../text/terminal-text.ts'
@@ -15,7 +16,7 @@ import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
 import { FIRST_OPERATOR, findTarget, findUrl, forgetLogin, keepLogin, logIn } from './login.ts'
 import { SeriesParts, type SeriesRow } from './series-parts.ts'
-import type { HttpRequest, Shell } from './shell.ts'
+import type { Shell } from './shell.ts'
 
 /** 0 done, 1 failed, 2 wrong usage or configuration. */
 export type ExitCode = 0 | 1 | 2
@@ -83,7 +84,7 @@ async function once(shell: Shell, target: Target, command: Command, values: Valu
   if (command.shows === 'series') return showSeries(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
-  const saving = { send: (request: HttpRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
+  const saving = { send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
   const sender = command.shows === 'backup' ? saving : shell
   const answer = await callAdmin(sender, target, command, { ...callOf(command, values), ...(isStream && { onEvent }) })
   if (answer.kind === 'failed') return fail(shell, answer)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of `robustmq ctl`, read by the table of commands.
 import { nearest } from '#base/config/text/nearest'
+import { parseJson } from '#base/text/json'
 import { type Command, type Form, type Option, option } from './command.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 
@@ -248,14 +249,8 @@ function readValue(form: Form, text: string, before: unknown): Outcome {
 
 /** As in a configuration file, but that texts need no quotes. */
 function settingOf(text: string): unknown {
-  if (/^(true|false|-?\d{1,15}|\[.*\]|".*")$/su.test(text)) {
-    try {
-      return JSON.parse(text)
-    } catch {
-      // It only looks like a value of another kind.
-    }
-  }
-  return text
+  const looksLikeJson = /^(true|false|-?\d{1,15}|\[.*\]|".*")$/su.test(text)
+  return looksLikeJson ? (parseJson(text) ?? text) : text
 }
 
 /** '--name=value' */

@@ -1,20 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the commands need of the world outside: roles gives it to them, tests a fake.
 import type { Clock } from '#base/port/clock'
-
-export interface HttpRequest {
-  readonly method: string
-  readonly url: string
-  readonly headers: Readonly<Record<string, string>>
-  readonly body: string | undefined
-  /** Gets an answer that is a stream of events, as it comes; its `body` is empty then. */
-  readonly onEvents?: ((text: string) => void) | undefined
-}
-
-export type HttpOutcome =
-  | { readonly kind: 'answered'; readonly status: number; readonly contentType: string; readonly body: string }
-  /** `reason` is the code of the system or of the parser: ECONNREFUSED, ETIMEDOUT, HPE_INVALID_CONSTANT. */
-  | { readonly kind: 'failed'; readonly reason: string }
+import type { AdminRequest, HttpOutcome } from '#base/port/http'
 
 /** A node as its configuration file describes it, seen from its own machine. */
 export interface ConfiguredNode {
@@ -32,9 +19,9 @@ export interface Shell {
   readonly columns: number | undefined
   out(text: string): void
   err(text: string): void
-  send(request: HttpRequest): Promise<HttpOutcome>
+  send(request: AdminRequest): Promise<HttpOutcome>
   /** Saves an answer that is a backup, and reads it back: then the outcome is what it holds, as JSON. Rejects when it cannot be saved, or is not whole. */
-  saveBackup(request: HttpRequest, place: string): Promise<HttpOutcome>
+  saveBackup(request: AdminRequest, place: string): Promise<HttpOutcome>
   /** Rejects with a sentence for the user when it can't be read. */
   readText(file: string): Promise<string>
   /** The file with the logins of this user; undefined when there is none. */

@@ -3,9 +3,9 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { parseJson } from '#base/text/json'
 import { matches } from '#base/topic-filter'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
-import { payloadJson } from '#contract/record/payload'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, resolveSecrets, type SecretPlaces, withoutSecrets } from '../definition/secrets.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
@@ -188,7 +188,7 @@ function nest(table: ConnectorTable): ConnectorTable {
 }
 
 function sampleOf(topic: string, payload: Buffer, timeMs: number): SinkRecord {
-  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: payloadJson(payload), fields: {} }
+  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: parseJson(payload), fields: {} }
 }
 
 /** What the target would be sent, or what would be published here. */

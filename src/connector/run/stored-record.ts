@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A record that was read from a log for a connector. It is in memory until the target has it, so its payload is a copy and holds no page of the log.
+import { parseJson } from '#base/text/json'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import { payloadJson } from '#contract/record/payload'
 import type { SinkRecord } from '../sink/sink.ts'
 
 /** What is the same for all records of a connector. */
@@ -73,7 +73,7 @@ export class StoredRecord implements SinkRecord {
   }
 
   get json(): unknown {
-    if (this.#json === UNPARSED) this.#json = payloadJson(this.payload)
+    if (this.#json === UNPARSED) this.#json = parseJson(this.payload)
     return this.#json
   }
 

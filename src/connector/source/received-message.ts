@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A message as it has come from another system. Templates and expressions see it like one that was stored here.
+import { parseJson } from '#base/text/json'
 import type { MessageProperties } from '#contract/client/message-client'
-import { payloadJson } from '#contract/record/payload'
 import type { SinkRecord } from '../sink/sink.ts'
 
 const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})
@@ -37,7 +37,7 @@ export class ReceivedMessage implements SinkRecord {
   }
 
   get json(): unknown {
-    if (this.#json === UNPARSED) this.#json = payloadJson(this.payload)
+    if (this.#json === UNPARSED) this.#json = parseJson(this.payload)
     return this.#json
   }
 }

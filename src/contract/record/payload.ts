@@ -1,15 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads as values, for templates and expressions.
 
-/** Undefined when it is none. */
-export function payloadJson(payload: Buffer): unknown {
-  try {
-    return JSON.parse(payload.toString())
-  } catch {
-    return undefined
-  }
-}
-
 /** Text when it is text, else the bytes. */
 export function payloadOf({ payload }: { readonly payload: Buffer }): string | Buffer {
   const text = payload.toString()

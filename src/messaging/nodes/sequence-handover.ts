@@ -5,6 +5,7 @@
 //   release  := [publisher] | [publisher, sequence] | [publisher, sequence, log]
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseJson } from '#base/text/json'
 import type { RpcClient, RpcService } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 
@@ -91,7 +92,7 @@ function numbersOf({ publisher, sequence, log }: LateRelease): readonly number[]
 }
 
 function decode(request: Buffer): readonly LateRelease[] {
-  const releases = parse(request)
+  const releases = parseJson(request)
   if (!Array.isArray(releases) || !releases.every(isRelease))
     throw new PlatformError(ERROR_CODES.invalid, 'sequences are handed over in a form that this program does not know')
   return releases.map(([publisher, sequence, log]) => ({ publisher, sequence, log }))
@@ -99,11 +100,3 @@ function decode(request: Buffer): readonly LateRelease[] {
 
 const isRelease = (numbers: unknown): numbers is [number, number?, number?] =>
   Array.isArray(numbers) && numbers.length >= 1 && numbers.length <= 3 && numbers.every(Number.isSafeInteger)
-
-function parse(request: Buffer): unknown {
-  try {
-    return JSON.parse(request.toString())
-  } catch {
-    return undefined
-  }
-}

@@ -5,6 +5,7 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
+import { parseJsonObject } from '#base/text/json'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, RpcService } from '#contract/client/cluster/rpc'
 import type { Displace } from '#contract/client/meta-client'
@@ -109,16 +110,8 @@ export class SessionYields {
 }
 
 function decode(request: Buffer): SessionKey & { readonly epoch: number } {
-  const { version, tenant, clientId, epoch } = parse(request)
+  const { version, tenant, clientId, epoch } = parseJsonObject(request) ?? {}
   if (version !== VERSION || typeof tenant !== 'string' || typeof clientId !== 'string' || !Number.isSafeInteger(epoch))
     throw new PlatformError(ERROR_CODES.invalid, 'a session is asked for in a form that this program does not know')
   return { tenant, clientId, epoch: epoch as number }
-}
-
-function parse(request: Buffer): Readonly<Record<string, unknown>> {
-  try {
-    return { ...(JSON.parse(request.toString()) as object | null) }
-  } catch {
-    return {}
-  }
 }

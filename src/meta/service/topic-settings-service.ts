@@ -9,6 +9,7 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
 import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient, type TopicTable } from '#contract/client/topic-settings-client'
 
@@ -113,7 +114,7 @@ export class TopicSettingsService implements TopicSettingsClient {
 
   #decode({ key, value }: KvItem): TopicEntry | undefined {
     const name = key.toString('utf8', PREFIX.length)
-    const stored = parse(value)
+    const stored = parseJson(value) as StoredEntry | undefined
     if (stored?.version === VERSION) return { name, order: stored.order, table: stored.table }
     this.#logger.log('error', 'topic settings of a newer version, or that are none, have no effect', { name })
     return undefined
@@ -145,14 +146,6 @@ interface StoredEntry {
 }
 
 const keyOf = (name: string): Buffer => Buffer.from(PREFIX + name)
-
-function parse(value: Buffer): StoredEntry | undefined {
-  try {
-    return JSON.parse(value.toString()) as StoredEntry
-  } catch {
-    return undefined
-  }
-}
 
 function readEntry({ name, order, table }: TopicEntry): TopicRow {
   const problems: string[] = []

@@ -5,6 +5,7 @@
 //   answer   := JSON {"value"?}, or JSON {"isAbsent": true} of a node that does not have the part
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseJsonObject } from '#base/text/json'
 import { NODE_PARTS, type NodePart } from '#contract/client/cluster/every-node'
 
 export const NODES_SERVICE = 'Nodes'
@@ -27,7 +28,7 @@ export const encodeQuestion = (question: Question): Buffer => Buffer.from(JSON.s
 
 /** Throws notReady for a question that only another version of the program understands. */
 export function decodeQuestion(bytes: Buffer): Question {
-  const { version, part, question, parameters } = parse(bytes)
+  const { version, part, question, parameters } = parseJsonObject(bytes) ?? {}
   const known = NODE_PARTS.find((name) => name === part)
   if (version !== VERSION || known === undefined || typeof question !== 'string' || !Array.isArray(parameters))
     throw new PlatformError(ERROR_CODES.notReady, 'this node is of a version that does not know what it is asked')
@@ -36,12 +37,4 @@ export function decodeQuestion(bytes: Buffer): Question {
 
 export const encodeAnswer = (answer: Answer): Buffer => Buffer.from(JSON.stringify(answer))
 
-export const decodeAnswer = (bytes: Buffer): Answer => parse(bytes)
-
-function parse(bytes: Buffer): Readonly<Record<string, unknown>> {
-  try {
-    return { ...(JSON.parse(bytes.toString()) as object | null) }
-  } catch {
-    return {}
-  }
-}
+export const decodeAnswer = (bytes: Buffer): Answer => parseJsonObject(bytes) ?? {}

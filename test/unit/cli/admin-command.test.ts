@@ -2,7 +2,8 @@
 // Commands that ask the admin API: what they send, what they show, and how they fail. No socket is opened.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type HttpOutcome, type HttpRequest, runAdminCommand, type Shell } from '#cli'
+import type { AdminRequest, HttpOutcome } from '#base/port/http'
+import { runAdminCommand, type Shell } from '#cli'
 import { WaitingClock } from './fake-cluster.ts'
 
 const NOW = '2026-01-31T10:00:00.000Z'
@@ -10,7 +11,7 @@ const NOW = '2026-01-31T10:00:00.000Z'
 /** Answers in order; a number is a status without a body. */
 function shellOf(answers: readonly (object | number)[], parts: Partial<Shell> = {}) {
   const left = [...answers]
-  const sent: HttpRequest[] = []
+  const sent: AdminRequest[] = []
   const said = { out: '', err: '' }
   let logins: string | undefined
   const shell: Shell = {
@@ -43,7 +44,7 @@ function shellOf(answers: readonly (object | number)[], parts: Partial<Shell> = 
   return { sent, said, run: (...words: string[]) => runAdminCommand(words, shell) }
 }
 
-const bodyOf = (request: HttpRequest | undefined): unknown => JSON.parse(request?.body ?? 'null')
+const bodyOf = (request: AdminRequest | undefined): unknown => JSON.parse(request?.body ?? 'null')
 
 describe('requests of ctl', () => {
   it('operands and options go to their places; what is variable in a path is encoded', async () => {

@@ -5,8 +5,8 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
 import type { ServiceClient, SourceClients, VerifyingKey } from '#base/port/source-client'
+import { isJsonObject } from '#base/text/json'
 import { askService } from './service-answer.ts'
-import { isObject } from './user-source.ts'
 
 export interface TokenKeys {
   /** Those that may have signed a token with this key id. Rejects when they cannot be had. */
@@ -153,7 +153,7 @@ export class PublishedKeys implements TokenKeys {
     const { keys: listed } = await askService(this.#http, request)
     if (!Array.isArray(listed)) throw new PlatformError(ERROR_CODES.invalid, `${this.#url} answered without a set of keys`)
     return listed.slice(0, KEYS_MAX).flatMap((listedKey: unknown) => {
-      if (!isObject(listedKey) || listedKey['use'] === 'enc') return []
+      if (!isJsonObject(listedKey) || listedKey['use'] === 'enc') return []
       const key = this.#sources.publicKey(listedKey)
       return key === undefined ? [] : [{ id: listedKey['kid'], key }]
     })

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Knows users by tokens that an issuer has signed.
+import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
 import { expiryOf, objectionTo, readToken, type Token, type TokenTerms } from './token.ts'
 import type { TokenKeys } from './token-keys.ts'
-import { isObject, readRights, type SourceRights, type UserSource } from './user-source.ts'
+import { readRights, type SourceRights, type UserSource } from './user-source.ts'
 
 export interface TokenSettings extends TokenTerms {
   /** Undefined for all that fit the key. */
@@ -46,7 +47,7 @@ export class TokenSource implements UserSource {
       return distrusted(`has no user name as its claim ${userClaim}`)
     }
     const rights = rightsClaim === undefined ? undefined : token.claims[rightsClaim]
-    if (rights !== undefined && !isObject(rights)) return distrusted(`has no rights as its claim ${rightsClaim}`)
+    if (rights !== undefined && !isJsonObject(rights)) return distrusted(`has no rights as its claim ${rightsClaim}`)
     return this.#accept(userNameOf(userName), rights === undefined ? NO_RIGHTS : readRights(rights), expiryOf(token.claims, leewayMs))
   }
 

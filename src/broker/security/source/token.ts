@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A JSON Web Token (RFC 7519) in the compact form of RFC 7515, taken apart and not yet believed.
-import { parseObject } from './user-source.ts'
+import { parseJsonObject } from '#base/text/json'
 
 export interface Token {
   readonly algorithm: string
@@ -29,7 +29,7 @@ export function readToken(password: Buffer): Token | undefined {
 }
 
 const parsePart = (part: string): Readonly<Record<string, unknown>> | undefined =>
-  parseObject(Buffer.from(part, 'base64url').toString('utf8'))
+  parseJsonObject(Buffer.from(part, 'base64url').toString('utf8'))
 
 /** What a token has to say of itself. */
 export interface TokenTerms {

@@ -2,6 +2,7 @@
 // Somebody outside the cluster who knows users, and what he says that they may do.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseJson } from '#base/text/json'
 import { isValidFilter } from '#base/topic-filter'
 import { AccessRule } from '../access-rule.ts'
 import type { Credentials, Verdict } from '../authenticator.ts'
@@ -59,21 +60,3 @@ function listOf(given: unknown): readonly unknown[] | undefined {
 
 const senseless = (what: string): PlatformError =>
   new PlatformError(ERROR_CODES.invalid, `what the source says about "${what}" of the user makes no sense`)
-
-/** Undefined when the text is no JSON. */
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
-/** Undefined when the text is no object in JSON. */
-export function parseObject(text: string): Readonly<Record<string, unknown>> | undefined {
-  const value = parseJson(text)
-  return isObject(value) ? value : undefined
-}
-
-export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value)

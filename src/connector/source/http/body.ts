@@ -2,6 +2,7 @@
 // What a request brings, as payloads. The body decides before the content type does: many tools send JSON and call it a form.
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseJson } from '#base/text/json'
 
 export interface Part {
   readonly payload: Buffer
@@ -30,12 +31,8 @@ export function partsOf(body: Buffer, contentType: string | undefined, isSplit: 
 /** None when the bytes are no JSON. */
 function jsonParts(body: Buffer, isSplit: boolean): readonly Part[] {
   const partOf = (payload: Buffer): Part => ({ payload, contentType: JSON_TYPE, isText: true })
-  let value: unknown
-  try {
-    value = JSON.parse(body.toString())
-  } catch {
-    return []
-  }
+  const value = parseJson(body)
+  if (value === undefined) return []
   if (!Array.isArray(value) || !isSplit) return [partOf(body)]
   if (value.length > MEMBERS_MAX) throw new PlatformError(ERROR_CODES.tooLarge, `an array has at most ${MEMBERS_MAX} messages`)
   try {

@@ -13,6 +13,7 @@ import {
 } from 'node:crypto'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseJsonObject } from '#base/text/json'
 import { isSeal } from './seal.ts'
 
 /** What tells one token from all others. */
@@ -91,12 +92,8 @@ export function readJoinQuestion(secret: string, question: Buffer): AskedToken |
 }
 
 function readName(text: Buffer): TokenName | undefined {
-  try {
-    const { id, endsMs } = JSON.parse(text.toString()) as Partial<TokenName>
-    return typeof id === 'string' && typeof endsMs === 'number' ? { id, endsMs } : undefined
-  } catch {
-    return undefined
-  }
+  const { id, endsMs } = parseJsonObject(text) ?? {}
+  return typeof id === 'string' && typeof endsMs === 'number' ? { id, endsMs } : undefined
 }
 
 function drawPair(): { readonly point: Buffer; readonly privateKey: KeyObject } {

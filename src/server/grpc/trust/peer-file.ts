@@ -2,17 +2,17 @@
 // The file in which a node remembers its peers' disks and addresses, and counts its own starts. Two lines, as the identity has: JSON {"version", "boot",
 // "disks", "addresses"} and the CRC-32C of the first in hexadecimal. It is replaced as a whole: written beside its place, synced, renamed.
 
-import { crc32c } from '#base/binary/crc32c'
 import { isBrokerNode } from '#base/broker-node'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { NodeId } from '#base/port/peer-transport'
+import { replaceFile } from '#base/replace-file'
+import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
 import type { KnownPeers } from './known-peers.ts'
 
 const FILE = 'peers'
-const UNFINISHED = 'peers.new'
 const VERSION = 1
 
 interface Content {
@@ -79,21 +79,9 @@ export class PeerFile implements KnownPeers {
   }
 
   async #replace(): Promise<void> {
-    const disk = this.#disk
-    if (await disk.exists(UNFINISHED)) await disk.remove(UNFINISHED)
-    const file = await disk.open(UNFINISHED, 'create')
-    try {
-      const [disks, addresses] = [
-        Object.fromEntries([...this.#disks].filter(([node]) => !isBrokerNode(node))),
-        Object.fromEntries(this.#addresses),
-      ]
-      await file.write(0, [encode({ version: VERSION, boot: this.bootEpoch, disks, addresses })])
-      await file.sync()
-    } finally {
-      await file.close()
-    }
-    await disk.rename(UNFINISHED, FILE)
-    await disk.syncDirectory('')
+    const disks = Object.fromEntries([...this.#disks].filter(([node]) => !isBrokerNode(node)))
+    const addresses = Object.fromEntries(this.#addresses)
+    await replaceFile(this.#disk, FILE, encodeCheckedJson({ version: VERSION, boot: this.bootEpoch, disks, addresses }))
   }
 }
 
@@ -109,20 +97,11 @@ async function read(disk: Disk): Promise<Buffer> {
   }
 }
 
-function encode(content: Content): Buffer {
-  const line = JSON.stringify(content)
-  return Buffer.from(`${line}\n${checksum(line)}\n`)
-}
-
 function decode(bytes: Buffer, path: string): Content {
-  const [line, sum, end] = bytes.toString().split('\n')
-  if (line === undefined || sum !== checksum(line) || end !== '')
+  const content = decodeCheckedJson<Content>(bytes)
+  if (content === undefined)
     throw new PlatformError(ERROR_CODES.dataDamaged, `${path} is damaged: restore it from a copy of this node's data`)
-  // Where the checksum holds, the bytes are what this or a newer version wrote.
-  const content = JSON.parse(line) as Content
   if (content.version > VERSION)
     throw new PlatformError(ERROR_CODES.dataVersion, `${path} is of a newer version of RobustMQ: start that version`)
   return content
 }
-
-const checksum = (line: string): string => crc32c(Buffer.from(line)).toString(16).padStart(8, '0')
