@@ -101,7 +101,7 @@ export function composeMember(
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
-  const own = { node: nodeId, boot: bootEpoch, server, client }
+  const own = { node: nodeId, boot: bootEpoch, server, client, knowsPassingProbes: () => service.knowsPassingProbes }
   const options = { ...own, lives: livesOf(service, standing), others, members: conf, replicas, ...catalogue }
   const stripes: RaftGroup[] = []
   const shared = { founders, groups: stripes, options, copies: stores.copies, reserve: stores.reserve }

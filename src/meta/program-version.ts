@@ -18,6 +18,9 @@ export const ARCHIVES_SINCE = 5
 /** Logs take fences since this version: before, a member writes under the boot of its process, which any fence would forbid. */
 export const LOG_FENCES_SINCE = 5
 
+/** Streams of passed messages have probes since this version: before, a member would end the stream at the first one. */
+export const PASSING_PROBES_SINCE = 5
+
 /** Types of commands that came after version 1, with the version that they came with. */
 const COMMANDS_SINCE: ReadonlyMap<number, number> = new Map([
   [COMMAND.openOwnSession, 2],

@@ -40,10 +40,11 @@ export const BATCH_FLAG = {
   passed: 0x08,
   qosShift: 4,
   beforeWill: 0x40,
+  followsPassed: 0x80,
 } as const
 
 /** Writes all of the header but the CRC. `bytes` is the whole batch. */
-export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number): void {
+export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsPassed = false): void {
   const { attributes } = content
   bytes.writeUInt32BE(BATCH_MAGIC, AT.magic)
   bytes.writeUInt32BE(bytes.length, AT.length)
@@ -54,6 +55,7 @@ export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEn
     (attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |
     (attributes & ATTRIBUTE.key ? BATCH_FLAG.keys : 0) |
     (attributes & ATTRIBUTE.beforeWill ? BATCH_FLAG.beforeWill : 0) |
+    (followsPassed ? BATCH_FLAG.followsPassed : 0) |
     (content.qosMax << BATCH_FLAG.qosShift)
   bytes.writeUInt16BE(content.topicCount, AT.topicCount)
   bytes.writeUInt32BE(content.recordCount, AT.recordCount)

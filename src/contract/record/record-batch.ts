@@ -10,7 +10,7 @@
 //   topics  := (length u16, UTF-8)*
 //
 //   flags   := bit 0: a record enters the retained view | bit 1: a record has a sequence | bit 2: a record has a key | bit 3: passed on by another node | bits 4-5: highest QoS
-//              | bit 6: a record must come before the will of its connection
+//              | bit 6: a record must come before the will of its connection | bit 7: earlier messages of one of its topics were passed on through memory
 //
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
@@ -87,6 +87,11 @@ export class RecordBatch {
   /** Whether a record of it must come before the will of its connection. */
   get hasBeforeWill(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.beforeWill) !== 0
+  }
+
+  /** Whether its node has passed earlier messages of one of its topics through memory. They may still be on their way to other nodes. */
+  get followsPassed(): boolean {
+    return ((this.bytes[AT.flags] as number) & BATCH_FLAG.followsPassed) !== 0
   }
 
   /** Whether a record of it is packed. */
@@ -286,6 +291,8 @@ const BUFFER_KEPT_BYTES_MAX = 128 * 1024
 
 /** Builds batches, one after the other. Copies what it is given: the caller's buffers are free at once. */
 export class RecordBatchBuilder {
+  /** Of the batch being built. */
+  followsPassed = false
   #bytes: Buffer
   #at = BATCH_HEADER_BYTES
   #recordCount = 0
@@ -430,7 +437,7 @@ export class RecordBatchBuilder {
     const small = this.#at + (this.#at >>> 3) < this.#bytes.length
     const bytes = small ? ownCopy(this.#bytes, this.#at, ENTRY_ROOM_BYTES) : this.#bytes.subarray(0, this.#at)
     const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: this.#topics.length, recordCount: this.#recordCount }
-    writeBatchHeader(bytes, content, recordsEnd)
+    writeBatchHeader(bytes, content, recordsEnd, this.followsPassed)
     bytes.writeUInt32BE(crc32c(bytes, 0, AT.checked), AT.crc)
     const batch = new RecordBatch(bytes, this.#topics, small ? ENTRY_ROOM_BYTES : this.#bytes.length - this.#at)
     this.#reset(small)
@@ -445,6 +452,7 @@ export class RecordBatchBuilder {
     this.#recordCount = 0
     this.#qosMax = 0
     this.#attributes = 0
+    this.followsPassed = false
     this.#topics = []
     this.#topicIndex.clear()
     this.#copier.forget()

@@ -25,6 +25,8 @@ interface Waiting {
   readonly sinceMs: number
   /** Some leader may have it. */
   isSent: boolean
+  /** Neither it nor any batch behind it is sent yet. */
+  isDeferred: boolean
 }
 
 /** Batches that are with the leader at the same time. A log remembers as many numbers of each writer. */
@@ -60,8 +62,17 @@ export class AppendLane {
   }
 
   append(batch: RecordBatch, done: (outcome: AppendOutcome) => void, nowMs: number): void {
-    this.#waiting.push({ boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs: nowMs, isSent: false })
+    this.#add(batch, done, nowMs, false)
     if (!this.#isHeld) this.#send()
+  }
+
+  /** Gives the batch its place in the lane. It is sent, and so are those behind it, when the returned function has been called. */
+  appendDeferred(batch: RecordBatch, done: (outcome: AppendOutcome) => void, nowMs: number): () => void {
+    const waiting = this.#add(batch, done, nowMs, true)
+    return () => {
+      waiting.isDeferred = false
+      this.#send()
+    }
   }
 
   /** There is a leader that may not have been sent anything: all that is unanswered goes there. */
@@ -88,9 +99,16 @@ export class AppendLane {
       done(isSent && reason !== 'removed' ? { kind: 'unknown' } : { kind: 'rejected', reason })
   }
 
+  #add(batch: RecordBatch, done: Waiting['done'], sinceMs: number, isDeferred: boolean): Waiting {
+    const waiting = { boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs, isSent: false, isDeferred }
+    this.#waiting.push(waiting)
+    return waiting
+  }
+
   #send(): void {
     while (!this.#isHeld && this.#sentCount < WINDOW && this.#sentCount < this.#waiting.length) {
       const next = this.#waiting[this.#sentCount] as Waiting
+      if (next.isDeferred) return
       const { boot, number: lowest } = this.#waiting[0] as Waiting
       // A log that has seen a later boot does not answer for the batches of an earlier one.
       if (next.boot !== boot) return

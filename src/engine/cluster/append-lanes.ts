@@ -35,6 +35,8 @@ export interface AppendLanesOptions {
   /** Who leads a log, as far as it is known here. */
   readonly leaderOf: (log: LogId) => NodeId
   readonly replicaOf: (log: LogId) => Pick<ReplicaHere, 'appendNumbered'>
+  /** Calls `done` when the other nodes have the messages of these topics that were passed to them, or are not waited for any longer. */
+  readonly whenPassed: (topics: readonly string[], done: () => void) => void
 }
 
 interface Route {
@@ -77,7 +79,8 @@ export class AppendLanes {
     // Every will has a sequence. Like a retained value, it must not be followed by what a fenced broker has taken earlier.
     if (batch.hasSequences) route.sequenceAtMs = nowMs
     const isHeld = (batch.hasSequences || batch.hasRetained) && this.#holdForFences(log, route)
-    route.lane.append(batch, done, nowMs)
+    if (batch.followsPassed) this.#options.whenPassed(batch.topics, route.lane.appendDeferred(batch, done, nowMs))
+    else route.lane.append(batch, done, nowMs)
     if (wasEmpty || isHeld) this.#attend(log, route)
   }
 

@@ -19,7 +19,7 @@ import { LOG_SERVICE } from './append-stream.ts'
 import { DistantReads, type LogReads, type LogSearches } from './distant-reads.ts'
 import { type BrokerLives, encodeFences, FENCE_CALL, Fences } from './fences.ts'
 import { createLogService, encodePlace, fenceHere, type LedLogs, RETAINED_CALL } from './log-service.ts'
-import { Passing } from './passing.ts'
+import { type MemoryLogs, Passing } from './passing.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
 
 export interface EngineClusterOptions {
@@ -39,12 +39,13 @@ export interface EngineClusterOptions {
   readonly replicas: { ofTopic(topic: string): number }
   /** Whether all members know partitions, and the packed records in them. */
   readonly knowsPartitions: () => boolean
+  /** Whether all members answer probes in the streams of passed messages. */
+  readonly knowsPassingProbes: () => boolean
 }
 
 /** The logs of this node, for those who reach them through the cluster. */
 export interface LogsHere extends LedLogs {
-  /** Commits a batch that another node has passed on to the log in memory of that number. */
-  takePassed(log: LogId, batch: RecordBatch): void
+  readonly inMemory: MemoryLogs
 }
 
 /** A start waits so long for the replicas to catch up, and goes on without those whose log has no leader. */
@@ -77,7 +78,7 @@ export class EngineCluster {
   readonly #fences: Fences
   readonly #lanes: AppendLanes
   readonly #logs: LogsHere
-  readonly #passing: Passing
+  readonly passing: Passing
   /** For what the replicas of this node do not keep. */
   readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
@@ -107,11 +108,12 @@ export class EngineCluster {
       fences: this.#fences,
       leaderOf: (log) => this.#replicas.leaderOf(log),
       replicaOf: (log) => must(logs.replicaOf(log), 'only logs with a replica here are appended to'),
+      whenPassed: (topics, done) => this.passing.whenPassed(topics, done),
     })
-    this.#passing = new Passing(clock, metrics, client, (log, batch) => logs.takePassed(log, batch))
+    this.passing = new Passing({ clock, metrics }, client, logs.inMemory, options.knowsPassingProbes)
     const keepers = (): readonly NodeId[] => options.others().filter((other) => !isBrokerNode(other))
     this.reads = new DistantReads(client, clock, { leaderOf: (log) => this.#replicas.leaderOf(log), keepers })
-    server.register(LOG_SERVICE, createLogService(logs, this.#passing.serve))
+    server.register(LOG_SERVICE, createLogService(logs, this.passing.serve))
   }
 
   get directory(): LogDirectory {
@@ -140,7 +142,7 @@ export class EngineCluster {
     const { node, members } = this.#options
     const { voters, learners } = members()
     const ascending = [...voters].sort((a, b) => a - b)
-    const able = ascending.filter((voter) => voter === node || this.#passing.answers(voter))
+    const able = ascending.filter((voter) => voter === node || this.passing.answers(voter))
     const first = isLedHere && able.includes(node) ? able.indexOf(node) : this.#placed++ % Math.max(1, able.length)
     const inTurn = [...able.slice(first), ...able.slice(0, first), ...ascending.filter((voter) => !able.includes(voter))]
     return { replicas, voters: inTurn.slice(0, replicas), learners: [...inTurn.slice(replicas), ...learners] }
@@ -190,22 +192,17 @@ export class EngineCluster {
 
   stop(): void {
     this.#timer?.cancel()
-    this.#passing.stop()
+    this.passing.stop()
     this.#lanes.stop()
   }
 
   /** A subscriber here wants what matches the filter, wherever it is published. Counted. */
   want(filter: string): void {
-    this.#passing.add(filter)
+    this.passing.add(filter)
   }
 
   unwant(filter: string): void {
-    this.#passing.drop(filter)
-  }
-
-  /** A batch was committed to a log in memory. */
-  passOn(log: LogId, batch: RecordBatch): void {
-    if (!batch.isPassed) this.#passing.onCommitted(log, batch)
+    this.passing.drop(filter)
   }
 
   abandonAppends(): void {
@@ -250,7 +247,7 @@ export class EngineCluster {
 
   /** The same, and when the other nodes know what is wanted here, and this one knows of all logs that there were. */
   async subscribed(logs: readonly LogId[]): Promise<void> {
-    await Promise.all([this.#replicas.catchUp(logs), this.#passing.known(), this.#catalogue.catchUp([CATALOGUE])])
+    await Promise.all([this.#replicas.catchUp(logs), this.passing.known(), this.#catalogue.catchUp([CATALOGUE])])
   }
 
   /** Asks the leader of the log, whoever that is by then. Goes on without one after a while, since what is acknowledged is in the metadata. */
@@ -274,7 +271,7 @@ export class EngineCluster {
   }
 
   readonly #look = (): void => {
-    this.#passing.setNodes(this.#options.others())
+    this.passing.setNodes(this.#options.others())
     this.#timer = this.#clock.after(LOOK_MS, this.#look)
   }
 }

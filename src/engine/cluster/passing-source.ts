@@ -6,7 +6,7 @@ import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/clus
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
-import { decodePassed, encodeChange, type FilterChange } from './passing-wire.ts'
+import { decodePassed, encodeChange, encodeProbing, type FilterChange } from './passing-wire.ts'
 
 export const PASSING_STREAM = 'pass'
 
@@ -25,7 +25,9 @@ interface Waiter {
 export interface PassingSink {
   /** Filters that are wanted now. */
   wanted(): Iterable<string>
-  take(log: LogId, batch: RecordBatch): void
+  take(source: PassingSource, log: LogId, batch: RecordBatch): void
+  /** Calls `done` when all that was taken so far is committed. */
+  whenCommitted(done: () => void): void
 }
 
 export class PassingSource implements DuplexListener {
@@ -41,6 +43,9 @@ export class PassingSource implements DuplexListener {
   /** Since when the node has not answered; undefined while it does. */
   #silentSinceMs: number | undefined
   #isClosed = false
+  #probe = 0
+  /** By topic: the probe behind whose echo no overtaken message of the topic can come any more. */
+  readonly #overtaken = new Map<string, number>()
 
   constructor(client: RpcClient, node: NodeId, clock: Clock, sink: PassingSink) {
     this.#client = client
@@ -53,6 +58,19 @@ export class PassingSource implements DuplexListener {
 
   get answers(): boolean {
     return this.#silentSinceMs === undefined
+  }
+
+  /** Topics whose messages from this node come too late to be delivered. */
+  get overtaken(): Pick<ReadonlySet<string>, 'size' | 'has'> {
+    return this.#overtaken
+  }
+
+  /** Messages that the node has stored on these topics are being delivered here. What is still on its way of them through memory is older. */
+  overtake(topics: readonly string[]): void {
+    const probe = ++this.#probe
+    for (const topic of topics) this.#overtaken.set(topic, probe)
+    if (this.#stream === undefined) this.#forgetOvertaken(probe)
+    else this.#stream.write(encodeProbing('probe', probe))
   }
 
   /** The node is to pass more, or less. */
@@ -91,25 +109,43 @@ export class PassingSource implements DuplexListener {
 
   onMessage(frame: Buffer): void {
     const passed = decodePassed(frame)
-    if (passed.kind === 'batch') {
-      this.#sink.take(passed.log, passed.batch)
-      return
-    }
-    this.#silentSinceMs = undefined
-    this.#reopenMs = REOPEN_MS_MIN
-    const known = this.#waiters.filter(({ change }) => change <= passed.change)
-    this.#waiters = this.#waiters.filter(({ change }) => change > passed.change)
-    for (const { done } of known) done()
+    if (passed.kind === 'batch') this.#sink.take(this, passed.log, passed.batch)
+    else if (passed.kind === 'wanted') this.#onWanted(passed.change)
+    else if (passed.kind === 'probe') this.#echo(passed.number)
+    else this.#forgetOvertaken(passed.number)
   }
 
   onDrain(): void {}
 
   onEnd(): void {
     this.#stream = undefined
+    this.#forgetOvertaken(this.#probe)
     this.#silentSinceMs ??= this.#clock.monotonic()
     if (this.#isClosed) return
     this.#timer = this.#clock.after(this.#reopenMs, () => this.#open())
     this.#reopenMs = Math.min(2 * this.#reopenMs, REOPEN_MS_MAX)
+  }
+
+  #onWanted(upToChange: number): void {
+    this.#silentSinceMs = undefined
+    this.#reopenMs = REOPEN_MS_MIN
+    const known = this.#waiters.filter(({ change }) => change <= upToChange)
+    this.#waiters = this.#waiters.filter(({ change }) => change > upToChange)
+    for (const { done } of known) done()
+  }
+
+  #echo(probe: number): void {
+    const stream = this.#stream
+    this.#sink.whenCommitted(() => {
+      if (this.#stream === stream && !this.#isClosed) stream?.write(encodeProbing('echo', probe))
+    })
+  }
+
+  #forgetOvertaken(upToProbe: number): void {
+    if (this.#overtaken.size === 0) return
+    this.#sink.whenCommitted(() => {
+      for (const [topic, probe] of this.#overtaken) if (probe <= upToProbe) this.#overtaken.delete(topic)
+    })
   }
 
   /** Whoever waited for the stream before waits for this one: its first frames tell all. */

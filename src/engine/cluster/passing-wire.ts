@@ -2,17 +2,23 @@
 // What two nodes say to each other about messages that are only in memory. The one that has subscribers opens the stream.
 //
 //   wants    := kind u8 (1 adds, 2 drops) | change u32 | (length u16, filter in UTF-8) *
+//             | probing
 //   passes   := kind u8 (3 wanted) | change u32                                                the filters up to this change are known
 //             | kind u8 (4 batch) | log u32 | record batch
+//             | probing
+//   probing  := kind u8 (5 probe) | number u48                                                 since cluster version 5; each side counts its own
+//             | kind u8 (6 echo) | number u48                                                  answers the probes up to this one
 //
+// The node that passes sends its probes and echoes behind all batches that it has passed before. The other one sends an echo when it has committed those batches.
 // All integers are big-endian.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 
-const KIND = { adds: 1, drops: 2, wanted: 3, batch: 4 } as const
+const KIND = { adds: 1, drops: 2, wanted: 3, batch: 4, probe: 5, echo: 6 } as const
 const HEADER_BYTES = 5
+const PROBE_NUMBER_BYTES = 6
 
 export interface FilterChange {
   readonly kind: 'adds' | 'drops'
@@ -20,7 +26,13 @@ export interface FilterChange {
   readonly filters: readonly string[]
 }
 
+export interface Probing {
+  readonly kind: 'probe' | 'echo'
+  readonly number: number
+}
+
 export type Passed =
+  | Probing
   | { readonly kind: 'wanted'; readonly change: number }
   | { readonly kind: 'batch'; readonly log: LogId; readonly batch: RecordBatch }
 
@@ -36,7 +48,9 @@ export function encodeChange({ kind, change, filters }: FilterChange): Buffer {
 }
 
 /** Throws dataDamaged. */
-export function decodeChange(frame: Buffer): FilterChange {
+export const decodeWants = (frame: Buffer): FilterChange | Probing => decodeProbing(frame) ?? decodeChange(frame)
+
+function decodeChange(frame: Buffer): FilterChange {
   const kind = frame[0] === KIND.adds ? 'adds' : 'drops'
   if (frame.length < HEADER_BYTES || (frame[0] !== KIND.adds && frame[0] !== KIND.drops)) throw damaged()
   const filters: string[] = []
@@ -55,6 +69,19 @@ export function encodeWanted(change: number): Buffer {
   return bytes
 }
 
+export function encodeProbing(kind: Probing['kind'], number: number): Buffer {
+  const bytes = Buffer.allocUnsafe(1 + PROBE_NUMBER_BYTES)
+  bytes[0] = KIND[kind]
+  bytes.writeUIntBE(number, 1, PROBE_NUMBER_BYTES)
+  return bytes
+}
+
+/** Undefined for a frame of another kind. */
+function decodeProbing(frame: Buffer): Probing | undefined {
+  if (frame.length !== 1 + PROBE_NUMBER_BYTES || (frame[0] !== KIND.probe && frame[0] !== KIND.echo)) return undefined
+  return { kind: frame[0] === KIND.probe ? 'probe' : 'echo', number: frame.readUIntBE(1, PROBE_NUMBER_BYTES) }
+}
+
 export function encodeBatch(log: LogId, batch: RecordBatch): Buffer {
   const bytes = Buffer.allocUnsafe(HEADER_BYTES + batch.bytes.length)
   batch.bytes.copy(bytes, writeHeader(bytes, KIND.batch, log))
@@ -63,6 +90,8 @@ export function encodeBatch(log: LogId, batch: RecordBatch): Buffer {
 
 /** Throws dataDamaged and dataVersion. A batch has memory of its own: its log keeps it for a while. */
 export function decodePassed(frame: Buffer): Passed {
+  const probing = decodeProbing(frame)
+  if (probing !== undefined) return probing
   if (frame.length < HEADER_BYTES) throw damaged()
   const number = frame.readUInt32BE(1)
   if (frame[0] === KIND.wanted) return { kind: 'wanted', change: number }

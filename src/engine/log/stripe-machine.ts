@@ -55,7 +55,8 @@ export const VOID = Symbol('void')
 
 /** Told of every committed batch, in order, synchronously. */
 export interface CommitListener {
-  onCommitted(log: LogId, batch: RecordBatch): void
+  /** `writer`: the node that took the messages, in a log that several nodes write to. */
+  onCommitted(log: LogId, batch: RecordBatch, writer?: NodeId): void
   /** This replica was given the state of the log: the records from `from` on that are in it were not told of, and are there to be read. */
   onSkipped?(log: LogId, from: Position): void
 }
@@ -388,7 +389,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     else this.tail.skip(end)
     this.#metrics.appendedRecords.add(batch.recordCount)
     this.#metrics.appendedBytes.add(batch.bytes.length)
-    this.#listener.onCommitted(this.log, batch)
+    this.#listener.onCommitted(this.log, batch, number?.node)
     if (batch.hasRetained) this.retained.add(batch)
   }
 

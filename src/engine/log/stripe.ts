@@ -152,6 +152,11 @@ export class Stripe implements Proposals, AppendOwner {
     await new Promise<void>((resolve) => this.machine.retained.whenSettled(this.machine.end, () => resolve()))
   }
 
+  /** The batch that was proposed last, while it has no outcome. */
+  get lastInFlight(): Pick<Append, 'follow'> | undefined {
+    return this.#inFlight.size === 0 ? undefined : [...this.#inFlight.values()].at(-1)
+  }
+
   /** The log was removed. */
   abandon(): void {
     this.close('removed')

@@ -52,6 +52,7 @@ import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
 import { LogReader, requireLed, retainedHere } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
+import { memoryLogsOf, withPassing } from './memory-logs.ts'
 import { createOwnLogs } from './own/create-own-logs.ts'
 import type { LogCare, LogGroups, OwnLogs } from './own/own-logs.ts'
 import { Compactor } from './partition/compactor.ts'
@@ -107,15 +108,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#ports = ports
     this.#options = options
     const logger = ports.logger.scope('engine')
-    const inMemory: CommitListener = {
-      onCommitted: (log, batch) => {
-        this.#feed.onCommitted(log, batch)
-        this.#cluster?.passOn(log, batch)
-      },
-    }
     this.#partitionCare = new PartitionCare(ports.kv)
     const stored = this.#growth.after(this.#feed, this.#partitionCare)
-    const listenerOf = (storage: StorageType): CommitListener => (storage !== 'memory' ? stored : cluster ? inMemory : this.#feed)
+    const alone = { stored, inMemory: this.#feed }
+    const listeners = cluster === undefined ? alone : withPassing(alone, () => this.#cluster?.passing)
+    const listenerOf = (storage: StorageType): CommitListener => (storage === 'memory' ? listeners.inMemory : listeners.stored)
     const shares = createStripeShares({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
@@ -420,10 +417,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         this.#options.keepsRecords === false
           ? undefined
           : new LogReader(this.#table, this.#upkeep, this.archives, () => this.#cluster, false),
-      takePassed: (log, batch) => {
-        batch.markPassed()
-        this.#table.get(log)?.append(batch, () => undefined)
-      },
+      inMemory: memoryLogsOf(this.#table),
     })
   }
 

@@ -6,11 +6,11 @@ import type { LogId } from '#contract/client/engine-client'
 export class Laggards {
   /** How many clients are behind, by log. */
   readonly #counts = new Map<LogId, number>()
-  readonly #hasOthers: boolean
+  /** There are clients on other nodes, of which nobody knows here how far they are. */
+  readonly hasOthers: boolean
 
-  /** `hasOthers`: there are clients on other nodes, of which nobody knows here how far they are. */
   constructor(hasOthers = false) {
-    this.#hasOthers = hasOthers
+    this.hasOthers = hasOthers
   }
 
   get any(): boolean {
@@ -23,7 +23,7 @@ export class Laggards {
 
   /** Whether a message that passes through memory could reach a client before what is stored in `log`. */
   mayBeOvertaken(log: LogId): boolean {
-    return this.#hasOthers || this.has(log)
+    return this.hasOthers || this.has(log)
   }
 
   /** One more client is behind in `log`. */

@@ -33,6 +33,8 @@ const NOBODY: MessageAuthor = Object.freeze({ clientId: undefined, address: '' }
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
 /** Appends of one log under way before its next batch waits to grow. */
 const APPENDS_MAX = 2
+/** The last log of a shard whose switch from memory to a stored log has failed. */
+const SWITCH_FAILED: LogId = -2
 
 class Lane {
   readonly log: LogId
@@ -45,6 +47,8 @@ class Lane {
   retainedBytes = 0
   /** Number of the open batch among the retained writes; 0 when it has no retained message. */
   retainedWrite = 0
+  /** In a cluster: the shards that have come from a log in memory with the open batch. */
+  switched: Shard[] | undefined
   appends = 0
   queued = false
   /** When the open batch got its first record, on the monotonic clock; 0 when that was in this turn. */
@@ -213,8 +217,9 @@ export class Publisher {
 
   /** `refusal`: what becomes of the open batch instead of being stored. */
   #append(lane: Lane, refusal?: AppendOutcome): void {
-    const { owners, tags, retained, retainedBytes, retainedWrite } = lane
+    const { owners, tags, retained, retainedBytes, retainedWrite, switched } = lane
     if (this.#laggards.any && this.#laggards.has(lane.log)) lane.builder.keep()
+    lane.builder.followsPassed = switched !== undefined
     const number = lane.batch++
     const batch = lane.builder.build()
     this.traffic.note(batch)
@@ -222,6 +227,7 @@ export class Publisher {
     this.#memory?.noteBulk?.(bytes)
     lane.owners = []
     lane.tags = []
+    lane.switched = undefined
     lane.retained = 0
     lane.retainedBytes = 0
     lane.retainedWrite = 0
@@ -237,6 +243,7 @@ export class Publisher {
       // A log hands its batches on in their order: one that was appended tells of those before it.
       if (lane.appends === 0) lane.settled = lane.batch - 1
       else if (outcome.kind === 'appended') lane.settled = Math.max(lane.settled, number)
+      if (switched !== undefined && outcome.kind !== 'appended' && !isRemoved) for (const shard of switched) switchAgain(shard, lane.log)
       if (retained > 0) {
         this.#quota?.settled(retained, retainedBytes)
         this.retainedWrites.settle(retainedWrite)
@@ -272,7 +279,19 @@ export class Publisher {
     const next = log === passing && shard.storedLog !== NO_LOG && this.#laggards.mayBeOvertaken(shard.storedLog) ? shard.storedLog : log
     // What is still to leave for memory leaves now: it is through before a durable log has synced anything.
     if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#append(last)
+    // To other nodes the way through memory may be the slower one (D-467).
+    if ((lastLog === passing || lastLog === SWITCH_FAILED) && next !== passing && this.#laggards.hasOthers) {
+      const lane = this.#laneOf(next) ?? this.#newLane(next)
+      lane.switched ??= []
+      lane.switched.push(shard)
+    }
     shard.lastLog = next
     return next
   }
+}
+
+/** The batch that was to follow the passed messages of the shard may not be stored: the next message does so in its place, whatever its QoS. */
+function switchAgain(shard: Shard, storedLog: LogId): void {
+  shard.lastLog = SWITCH_FAILED
+  shard.storedLog = storedLog
 }

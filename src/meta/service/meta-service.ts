@@ -35,6 +35,7 @@ import {
   LOG_FENCES_SINCE,
   PARTIAL_REPLICAS_SINCE,
   PARTITIONS_SINCE,
+  PASSING_PROBES_SINCE,
   type ProgramVersion,
   THIS_PROGRAM,
 } from '../program-version.ts'
@@ -207,6 +208,11 @@ export class MetaService implements MetaClient, Component {
   /** Whether all members know of fences in logs. */
   get knowsLogFences(): boolean {
     return this.#gate.clusterVersion >= LOG_FENCES_SINCE
+  }
+
+  /** Whether all members answer probes in the streams of passed messages. */
+  get knowsPassingProbes(): boolean {
+    return this.#gate.clusterVersion >= PASSING_PROBES_SINCE
   }
 
   get kv(): KvClient {

@@ -9,6 +9,7 @@ import type { SequenceTable } from './sequence-table.ts'
 export function withoutDuplicates(batch: RecordBatch, base: Position, sequences: SequenceTable): RecordBatch | undefined {
   const cursor = new RecordCursor()
   const builder = new RecordBatchBuilder()
+  builder.followsPassed = batch.followsPassed
   cursor.reset(batch)
   while (cursor.next()) {
     const index = builder.recordCount

@@ -16,6 +16,7 @@ function attemptsUntil(servesAtMs: number): readonly number[] {
   const clock = new HandClock()
   const attemptsMs: number[] = []
   const lanes = new AppendLanes({} as RpcClient, clock, {
+    whenPassed: (_topics, done) => done(),
     node: 1,
     fences: { boot: 1, areTakenBy: () => true, hand: () => undefined },
     leaderOf: () => 1,
@@ -60,6 +61,7 @@ function openFencedLanes(areFencedInLogs = true) {
     onMore: () => lanes.fenced(),
   })
   const lanes = new AppendLanes({} as RpcClient, clock, {
+    whenPassed: (_topics, done) => done(),
     node: 1,
     fences,
     leaderOf: () => 1,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { AppendOutcome } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { ShardRouter } from '#messaging'
 import { Laggards } from '../../../../src/messaging/producer/laggards.ts'
@@ -189,6 +190,22 @@ test('with clients on other nodes, a topic that has had stored messages keeps it
   endTurn()
   assert.equal(logOf('after'), DURABLE)
   assert.equal(logOf('elsewhere'), PASSING)
+})
+
+test('in a cluster the batch with the first stored message of a topic says that it follows passed ones, until one is stored', () => {
+  const { store, publish, endTurn } = setUp(new Laggards(true))
+  const send = (text: string, options: Partial<OutgoingMessage>, outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }) => {
+    publish(text, options)
+    endTurn()
+    const [append] = store.appends.splice(0)
+    append?.done(outcome)
+    return [append?.log, append?.batch.followsPassed]
+  }
+  assert.deepEqual(send('never passed', { topic: 'u' }), [DURABLE, false])
+  assert.deepEqual(send('passed', { qos: 0 }), [PASSING, false])
+  assert.deepEqual(send('first', {}, { kind: 'unknown' }), [DURABLE, true])
+  assert.deepEqual(send('in its place', { qos: 0 }), [DURABLE, true])
+  assert.deepEqual(send('later', {}), [DURABLE, false])
 })
 
 test('Q18 what follows a retained message goes to the same log until that is stored: nothing overtakes it', () => {

@@ -19,6 +19,8 @@ const oneLog = (storage: StorageType): readonly string[] => [
   `engine.default_storage=${storage}`,
 ]
 
+const PASSES_QOS_0 = [...oneLog('segment'), 'mqtt_offline_message.store_qos0=false']
+
 export const LATE_STORIES: readonly BrokerStory[] = [
   {
     name: 'the release of a packet id is late, and the client has used the id again at another node',
@@ -99,6 +101,22 @@ export const LATE_STORIES: readonly BrokerStory[] = [
       await stage.runFor(4 * LATE_MS)
       listener.checkGot('offline')
       if (device.acknowledged > 0) throw new StoryFailure('a message that is not stored was acknowledged')
+    },
+  },
+  {
+    name: 'a message of QoS 0 is slow on its way to another node, and the first stored ones of its topic wait for it',
+    settings: PASSES_QOS_0,
+    play: async (stage) => {
+      const listener = await passThenStore(stage, (from, to) => stage.cluster.peers.slow(from.id, to.id, 200))
+      listener.checkGot('in time', 'passed', 'stored', 'behind', 'other topic')
+    },
+  },
+  {
+    name: 'a message of QoS 0 comes to another node after the first stored ones of its topic, and is dropped',
+    settings: PASSES_QOS_0,
+    play: async (stage) => {
+      const listener = await passThenStore(stage, (from, to) => stage.cut(from, to))
+      listener.checkGot('in time', 'stored', 'behind', 'other topic')
     },
   },
   ...(['rocksdb', 'segment'] as const).map(
@@ -192,6 +210,26 @@ async function leadApart(stage: Stage, storage: StorageType): Promise<Cast> {
   await stage.world.runUntil(stage.cluster.transfer(GROUP.log + log, leader))
   await stage.runFor(1_000)
   return { log, meta, leader, follower, learners: nodes.filter(({ id }) => !voters.includes(id)) }
+}
+
+/** The way from the publisher's node to the listener's is hindered for a while, and the way through the leader of the log is free. */
+async function passThenStore(stage: Stage, hinder: (from: BrokerNode, to: BrokerNode) => void): Promise<Puppet> {
+  const { meta, follower } = await leadApart(stage, 'segment')
+  const listener = await listen(stage, meta)
+  await listener.subscribe('other')
+  const source = new Puppet(stage, 'source')
+  await source.connect(follower)
+  source.publish(TOPIC, 'in time', 0)
+  await stage.until('messages are passed on', () => listener.has('in time'))
+  await stage.act(() => hinder(follower, meta))
+  source.publish(TOPIC, 'passed', 0)
+  source.publish(TOPIC, 'stored', 1)
+  source.publish(TOPIC, 'behind', 0)
+  await stage.until('the stored messages have come', () => listener.has('behind'), 1_000)
+  source.publish('other', 'other topic', 0)
+  await stage.act(() => stage.cluster.peers.heal())
+  await stage.runFor(LATE_MS)
+  return listener
 }
 
 async function listen(stage: Stage, node: BrokerNode): Promise<Puppet> {

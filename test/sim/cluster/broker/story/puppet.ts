@@ -58,7 +58,7 @@ export class Puppet {
   }
 
   /** Always with the same packet id, as clients do that take the lowest free one. */
-  publish(topic: string, payload: string, qos: 1 | 2, dup = false): void {
+  publish(topic: string, payload: string, qos: 0 | 1 | 2, dup = false): void {
     this.#connection?.send({ cmd: 'publish', topic, payload, qos, dup, retain: false, messageId: 1 })
   }
 

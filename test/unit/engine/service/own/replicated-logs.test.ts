@@ -62,6 +62,7 @@ const startNode = (
       directory,
       replicas,
       knowsPartitions: () => directory.knowsPartitions,
+      knowsPassingProbes: () => true,
     },
   })
 

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Joins the logs of an engine in a cluster to the streams by which nodes pass on the messages that nobody stores.
+import type { MemoryLogs, Passing } from '../cluster/passing.ts'
+import type { CommitListener } from '../log/stripe-machine.ts'
+import type { LogTable } from './log-table.ts'
+
+export interface CommitListeners {
+  readonly stored: CommitListener
+  readonly inMemory: CommitListener
+}
+
+export const memoryLogsOf = (table: LogTable): MemoryLogs => ({
+  takePassed: (log, batch, done) => {
+    batch.markPassed()
+    const stripe = table.get(log)
+    if (stripe === undefined) done()
+    else stripe.append(batch, done)
+  },
+  whenCommitted: (done) => {
+    const appends = table.all.filter(({ machine }) => machine.storage === 'memory').flatMap(({ lastInFlight }) => lastInFlight ?? [])
+    let left = appends.length
+    if (left === 0) done()
+    for (const append of appends)
+      append.follow(() => {
+        if (--left === 0) done()
+      })
+  },
+})
+
+/** The same listeners, with the passing streams told of commits too. */
+export const withPassing = ({ stored, inMemory }: CommitListeners, passing: () => Passing | undefined): CommitListeners => ({
+  stored: {
+    onSkipped: (log, from) => stored.onSkipped?.(log, from),
+    onCommitted: (log, batch, writer) => {
+      if (batch.followsPassed && writer !== undefined) passing()?.onFollowing(writer, batch)
+      stored.onCommitted(log, batch)
+    },
+  },
+  inMemory: {
+    onCommitted: (log, batch) => {
+      const inOrder = batch.isPassed ? passing()?.inOrder(batch) : batch
+      if (inOrder !== undefined) inMemory.onCommitted(log, inOrder)
+      if (!batch.isPassed) passing()?.passOn(log, batch)
+    },
+  },
+})
