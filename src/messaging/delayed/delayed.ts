@@ -66,6 +66,7 @@ interface Waiting {
   readonly sizeBytes: number
   /** When it is tried, by the monotonic clock: when it is due, or later after a failure. */
   atMs: number
+  /** It is out of meta, or being taken out. */
   cancelled: boolean
 }
 
@@ -83,6 +84,8 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   readonly #watch: DelayedWatch | undefined
   readonly #duty: Duty<Waiting> | undefined
   readonly #waiting = new Map<number, Waiting>()
+  /** Those that are being published or cancelled here, by id. After a failure they wait again, unless they have left meta meanwhile. */
+  readonly #inHand = new Map<number, DelayedKey>()
   readonly #due = new Heap<Waiting>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key.id < b.key.id))
   #limits: DelayedLimits
   /** Handed over, and not yet in meta. */
@@ -167,11 +170,16 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     const waiting = this.#waiting.get(id)
     if (waiting !== undefined) waiting.cancelled = true
     this.#waiting.delete(id)
+    this.#inHand.delete(id)
     this.#receipts.finish(id)
   }
 
   complete(group: number, exists: (key: DelayedKey) => boolean): void {
-    for (const { key } of this.#waiting.values()) if (this.#watch?.groupOf(key) === group && !exists(key)) this.changed(key, undefined)
+    const review = (key: DelayedKey): void => {
+      if (this.#watch?.groupOf(key) === group && !exists(key)) this.changed(key, undefined)
+    }
+    for (const { key } of this.#waiting.values()) review(key)
+    for (const key of this.#inHand.values()) review(key)
   }
 
   /** What waits stays in meta. */
@@ -220,15 +228,17 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     if (entry === undefined) return false
     // From here on it is not begun, whatever time it takes to remove it.
     entry.cancelled = true
-    this.#waiting.delete(key.id)
+    this.#takeInHand(entry)
     try {
       const [waited] = await this.#meta.take([key])
       this.#receipts.finish(key.id)
       return waited === true
     } catch (error) {
-      this.#add(entry.key, entry.publisher, entry.sizeBytes, entry.atMs)
+      if (this.#inHand.has(key.id)) this.#add(entry.key, entry.publisher, entry.sizeBytes, entry.atMs)
       this.#arm()
       throw error
+    } finally {
+      this.#inHand.delete(key.id)
     }
   }
 
@@ -305,6 +315,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
         })
         for (const entry of batch) this.#putBack(entry)
       }
+      for (const { key } of batch) this.#inHand.delete(key.id)
     }
   }
 
@@ -329,11 +340,21 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     const isHere = watch && duty && (await Promise.all(due.map((entry) => duty.isHere(watch.groupOf(entry.key), entry))))
     // One that was cancelled meanwhile is not among those that wait.
     const own = due.filter((entry, at) => isHere?.[at] !== false && this.#isLive(entry))
-    for (const { key } of own) this.#waiting.delete(key.id)
+    for (const entry of own) this.#takeInHand(entry)
     return own
   }
 
+  #takeInHand({ key }: Waiting): void {
+    this.#waiting.delete(key.id)
+    this.#inHand.set(key.id, key)
+  }
+
   #putBack(entry: Waiting): void {
+    if (!this.#inHand.has(entry.key.id)) {
+      // It may have been begun here after the news of its removal.
+      this.#receipts.finish(entry.key.id)
+      return
+    }
     entry.atMs = this.#clock.monotonic() + RETRY_MS
     this.#waiting.set(entry.key.id, entry)
     this.#due.push(entry)

@@ -292,7 +292,7 @@ async function setUpCluster() {
   const stored: string[] = []
   const known = new Set<string>()
   const createBroker = async (id: number) => {
-    const broker = { isMute: false }
+    const broker = { isMute: false, unanswered: [] as ((outcome: AppendOutcome) => void)[] }
     class SharedLog extends SequencedStore {
       override append(...[, batch, done]: Parameters<FakeShardStore['append']>): void {
         const cursor = new RecordCursor()
@@ -303,7 +303,8 @@ async function setUpCluster() {
           known.add(name)
           stored.push(payloadOf(batch, cursor))
         }
-        if (!broker.isMute) queueMicrotask(() => done({ kind: 'appended', basePosition: 0 }))
+        if (broker.isMute) broker.unanswered.push(done)
+        else queueMicrotask(() => done({ kind: 'appended', basePosition: 0 }))
       }
     }
     const store = new SharedLog()
@@ -313,7 +314,7 @@ async function setUpCluster() {
     const publisher = new Publisher(store, clock, () => {})
     const delayed = new DelayedMessages(meta.delayed, publisher, router, store, ports, SILENT, LIMITS, () => true, meta.delayedWatch)
     await delayed.start(async () => [])
-    return { delayed, broker }
+    return { delayed, broker, meta }
   }
   const brokers = [await createBroker(1), await createBroker(2)]
   const on = (id: number) => brokers[id - 1] as (typeof brokers)[0]
@@ -371,6 +372,34 @@ test('in a cluster a session is forgotten when another node has finished the mes
   state.leader = 2
   await pass(2)
   assert.equal(isForgotten, true)
+})
+
+test('in a cluster a message that another node has finished does not wait again when its append fails here', async () => {
+  const { state, on, accept, pass } = await setUpCluster()
+  await accept(2, 'a', 5)
+  on(1).broker.isMute = true
+  await pass(6)
+  state.leader = 2
+  await pass(2)
+  for (const done of on(1).broker.unanswered) done({ kind: 'unknown' })
+  await pass(3)
+  assert.deepEqual([on(1).delayed.count, on(2).delayed.count], [0, 0])
+})
+
+test('in a cluster a message does not wait again when it was taken back and the answer was lost', async (t) => {
+  const { on, accept, pass } = await setUpCluster()
+  await accept(2, 'a', 5)
+  const { delayed, meta } = on(2)
+  const take = meta.delayed.take.bind(meta.delayed)
+  t.mock.method(meta.delayed, 'take', async (keys: Parameters<typeof take>[0]) => {
+    await take(keys)
+    throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the answer is lost')
+  })
+  const [key] = await delayed.list(undefined, 1)
+  assert.ok(key)
+  await assert.rejects(delayed.cancel(key))
+  await pass(6)
+  assert.deepEqual([on(1).delayed.count, delayed.count], [0, 0])
 })
 
 test('in a cluster a client finds the packet ids that another broker has taken from it', async () => {
