@@ -30,13 +30,15 @@ export interface Recall {
 export interface Holdings {
   /** Sessions that they serve. */
   readonly uids: ReadonlySet<number>
+  /** By uid: the epochs of the lasting sessions that they serve, or that have left records with them. Earlier versions do not tell them. */
+  readonly epochs: ReadonlyMap<number, number>
   /** With their members. */
   readonly held: readonly HeldRecord[]
   /** Finished, though the record of the group may not say so. */
   readonly done: readonly HeldRecord[]
 }
 
-export const NO_HOLDINGS: Holdings = Object.freeze({ uids: new Set<number>(), held: [], done: [] })
+export const NO_HOLDINGS: Holdings = Object.freeze({ uids: new Set<number>(), epochs: new Map<number, number>(), held: [], done: [] })
 
 /** Nobody has seen it: whoever gets it next is the first, whatever its QoS. */
 export const asUnsent = (record: HeldRecord): HeldRecord => ({ ...record, qos: 1 })

@@ -426,7 +426,7 @@ export class ShareGroups implements ShareRegistry {
       group.hold(member.uid, heldOf(member, session.uid))
     }
     // The node that serves a member may die before it has taken the seat, and the group must not end for want of members then.
-    for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.seatAway(uid, qos)
+    for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.seatAway(uid, qos, elsewhere.epochs.get(uid))
     const progress = this.progressOf(shared, cursors)
     entry.opened = this.#open(group, progress, elsewhere)
     try {

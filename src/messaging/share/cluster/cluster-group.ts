@@ -72,6 +72,10 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   #untoldRecords: HeldRecord[] = []
   /** Those of the untold records that stay with sessions whose client has left. */
   #untoldLasting: LastingRecord[] = []
+  /** The epochs of those sessions, by uid. */
+  readonly #untoldEpochs = new Map<number, number>()
+  /** Connections here whose sessions had gone on elsewhere when this broker took the group over: their epochs, by uid. */
+  #outdated: ReadonlyMap<number, number> | undefined
   /** Log and position of what was finished here. */
   #finished: number[] = []
   #finishedBefore = 0
@@ -121,6 +125,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     this.#untold = []
     this.#untoldRecords = []
     this.#untoldLasting = []
+    this.#untoldEpochs.clear()
     for (const act of untold) act(desk)
     for (const seat of this.#seats.values()) desk.seat(seat, seat.member.holds(this.number))
     desk.settled()
@@ -172,6 +177,10 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
       done.push({ log: this.#finished[at] as number, position: this.#finished[at + 1] as number, qos: 1 })
     return {
       uids: new Set(members.map(({ uid }) => uid)),
+      epochs: new Map([
+        ...this.#untoldEpochs,
+        ...members.filter(({ persistent }) => persistent).map(({ uid, epoch }) => [uid, epoch] as const),
+      ]),
       held: [...members.flatMap((member) => member.holds(this.number)), ...this.#untoldRecords],
       done,
     }
@@ -190,6 +199,11 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     return [...this.#watches].filter(({ isOver }) => isOver).map(({ session }) => session)
   }
 
+  /** This broker takes the group over without what these connections say that they have: no desk is told of it when they end. */
+  disregard(outdated: ReadonlyMap<number, number>): void {
+    this.#outdated = outdated
+  }
+
   #tell(act: (desk: Desk) => void, records: readonly HeldRecord[] = NO_RECORDS): void {
     if (this.#desk !== undefined) act(this.#desk)
     else {
@@ -199,8 +213,15 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   }
 
   #tellHold(uid: number, records: readonly HeldRecord[]): void {
-    if (this.#desk === undefined) this.#untoldLasting.push(...ofSession(uid, records))
-    this.#tell((desk) => desk.hold(uid, records), records)
+    const epoch = this.#seats.get(uid)?.member.epoch
+    if (this.#desk === undefined) {
+      this.#untoldLasting.push(...ofSession(uid, records))
+      if (epoch !== undefined) this.#untoldEpochs.set(uid, epoch)
+    }
+    this.#tell((desk) => {
+      const isOutdated = epoch !== undefined && this.#outdated?.get(uid) === epoch
+      desk.hold(uid, isOutdated ? records.filter(({ qos }) => qos === 1) : records, epoch)
+    }, records)
   }
 
   // ---- members

@@ -20,7 +20,7 @@ import type { ShareRegistry, Subscribed } from '../share-registry.ts'
 import { ClusterGroup, type GroupSurroundings } from './cluster-group.ts'
 import { type Desk, LocalDesk } from './desk.ts'
 import { DeskLines } from './desk-lines.ts'
-import { type HandedOver, holdingsHandler, LeftBehinds, type NodeHoldings } from './left-behind.ts'
+import { type HandedOver, holdingsHandler, LeftBehinds, NOTHING_LEFT, withoutSessions } from './left-behind.ts'
 import { ShareDesk } from './share-desk.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
@@ -342,10 +342,9 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     try {
       const opened = await this.#owners.take(shared.name, before, this.#side.standing.life, this.#clock.realtime())
       if (opened === undefined) return undefined
-      const { members, nodes } = opened.isNew
-        ? { members: [], nodes: [] }
-        : await this.#leftBehinds.of(shared.name, group.unsavedSessions())
-      const taken = await this.#shares.take(shared, opened, members, together([...nodes, group.holdings()]))
+      const { members, nodes, outdatedHere } = opened.isNew ? NOTHING_LEFT : await this.#leftBehinds.of(shared.name, handedOver(group))
+      group.disregard(outdatedHere)
+      const taken = await this.#shares.take(shared, opened, members, together([...nodes, withoutSessions(handedOver(group), outdatedHere)]))
       for (const node of nodes) this.#desk.expect(taken, node)
       try {
         await this.#services.saver.saveNow(taken)
@@ -373,7 +372,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     const own = this.#shares.named(name)
     if (own !== undefined) this.#lose(own)
     else group.deskGone()
-    return { ...group.holdings(), unsaved: group.unsavedSessions(), lasting: group.lastingRecords() }
+    return handedOver(group)
   }
 
   #lose(own: ShareGroup): void {
@@ -455,9 +454,16 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
 
 const NOBODY: Subscribed = Object.freeze({ uid: 0, clientId: '' })
 
+const handedOver = (group: ClusterGroup): HandedOver => ({
+  ...group.holdings(),
+  unsaved: group.unsavedSessions(),
+  lasting: group.lastingRecords(),
+})
+
 /** What several brokers have of a group. */
-const together = (all: readonly (Holdings | NodeHoldings)[]): Holdings => ({
+const together = (all: readonly Holdings[]): Holdings => ({
   uids: new Set(all.flatMap(({ uids }) => [...uids])),
+  epochs: new Map(all.flatMap(({ epochs }) => [...epochs])),
   held: all.flatMap(({ held }) => held),
   done: all.flatMap(({ done }) => done),
 })

@@ -217,8 +217,8 @@ class RemoteDesk implements Desk {
     if (records.length > 0) this.#line.tell({ call: 'giveUp', group: this.group.number, records: records.map(tell) })
   }
 
-  hold(uid: number, records: readonly HeldRecord[]): void {
-    if (records.length > 0) this.#line.tell({ call: 'hold', group: this.group.number, uid, records: records.map(tell) })
+  hold(uid: number, records: readonly HeldRecord[], epoch: number | undefined): void {
+    if (records.length > 0) this.#line.tell({ call: 'hold', group: this.group.number, uid, epoch, records: records.map(tell) })
   }
 
   left(uid: number, clientId: string): void {

@@ -30,7 +30,8 @@ export interface Desk {
   leave(uid: number): void
   finish(log: LogId, position: Position): void
   giveUp(records: readonly HeldRecord[]): void
-  hold(uid: number, records: readonly HeldRecord[]): void
+  /** `epoch`: of the connection that had the records, if it had a seat. */
+  hold(uid: number, records: readonly HeldRecord[], epoch: number | undefined): void
   left(uid: number, clientId: string): void
   /** Resolves with what is still with a client that is back; undefined when the desk is not there any more. */
   recall(session: SessionEpoch): Promise<readonly HeldRecord[] | undefined>

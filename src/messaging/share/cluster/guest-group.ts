@@ -212,7 +212,8 @@ export class GuestGroup {
     this.group.giveUp(records)
   }
 
-  hold(uid: number, records: readonly HeldRecord[]): void {
+  hold(uid: number, records: readonly HeldRecord[], epoch?: number): void {
+    this.#moved.ends(uid, epoch)
     if (this.#moved.isSuperseded(uid)) {
       this.#letGo(uid, records)
       return

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is known of a group whose broker is gone: what members on living nodes have, as their brokers say, and what meta has of all members. Groups that are taken over at about the same
 // time are asked about together.
+import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { BrokerIdentity } from '#contract/record/session'
-import type { Holdings, LastingRecord, SessionEpoch } from '../held-record.ts'
+import type { HeldRecord, Holdings, LastingRecord, SessionEpoch } from '../held-record.ts'
 import { readStoredShares, type StoredMember } from '../share-start.ts'
+import { HeldTable } from './held-table.ts'
 import { heard, heardLasting, SHARE_METHOD, SHARE_SERVICE, type ToldHoldings, tell, tellLasting } from './share-wire.ts'
 
 /** Groups that are taken over within this time are asked about together. */
@@ -29,13 +31,20 @@ export interface NodeHoldings extends HandedOver {
 
 export interface LeftBehind {
   readonly members: readonly StoredMember[]
+  /** Without what they say of outdated connections. */
   readonly nodes: readonly NodeHoldings[]
+  /** The outdated connections of this node: their epochs, by uid. */
+  readonly outdatedHere: Epochs
 }
 
+/** Of connections, by the uid of their session. */
+type Epochs = ReadonlyMap<number, number>
+
+export const NOTHING_LEFT: LeftBehind = Object.freeze({ members: [], nodes: [], outdatedHere: new Map() })
+
 interface Question {
-  readonly names: Set<string>
-  /** Of this node. */
-  readonly unsaved: SessionEpoch[]
+  /** What this node has, by name of the group. */
+  readonly here: Map<string, HandedOver>
   readonly answer: Promise<ReadonlyMap<string, LeftBehind>>
 }
 
@@ -63,35 +72,36 @@ export class LeftBehinds {
     this.#logger = logger
   }
 
-  /** As of after the call. Brokers that answer give nothing more to members for the one that is gone. `unsaved`: those of this node. */
-  async of(name: string, unsaved: readonly SessionEpoch[]): Promise<LeftBehind> {
+  /** As of after the call. Brokers that answer give nothing more to members for the one that is gone. `here`: what this node has. */
+  async of(name: string, here: HandedOver): Promise<LeftBehind> {
     this.#next ??= this.#ask()
     const question = this.#next
-    question.names.add(name)
-    question.unsaved.push(...unsaved)
-    return (await question.answer).get(name) ?? { members: [], nodes: [] }
+    question.here.set(name, here)
+    return (await question.answer).get(name) ?? NOTHING_LEFT
   }
 
   #ask(): Question {
-    const names = new Set<string>()
-    const unsaved: SessionEpoch[] = []
+    const here = new Map<string, HandedOver>()
     const answer = new Promise<void>((resolve) => this.#clock.after(GATHER_MS, resolve)).then(() => {
       this.#next = undefined
-      return this.#gather([...names], unsaved)
+      return this.#gather(here)
     })
-    return { names, unsaved, answer }
+    return { here, answer }
   }
 
-  async #gather(names: readonly string[], unsavedHere: readonly SessionEpoch[]): Promise<ReadonlyMap<string, LeftBehind>> {
+  async #gather(here: ReadonlyMap<string, HandedOver>): Promise<ReadonlyMap<string, LeftBehind>> {
+    const names = [...here.keys()]
     const others = this.#others()
     const told = await Promise.all(others.map((node) => this.#askNode(node, names)))
     // After the brokers have answered: what they have saved is found.
     let stored = await this.#readMembers()
     const silent = new Set(others.filter((_, at) => told[at] === undefined))
     const members = silent.size === 0 ? [] : names.flatMap((name) => stored.get(name) ?? [])
+    const answers = [here, ...told].flatMap((node): readonly (readonly [string, HandedOver])[] => [...(node ?? [])])
+    const outdated = new Map(answers.map(([name, holdings]) => [holdings, outdatedOf(holdings, stored.get(name) ?? [])]))
+    const outdatedIn = (holdings: HandedOver): Epochs => must(outdated.get(holdings), 'each answer was looked at')
     const unsaved = [
-      ...unsavedHere,
-      ...told.flatMap((node) => [...(node?.values() ?? [])].flatMap((group) => group.unsaved)),
+      ...answers.flatMap(([, holdings]) => [...holdings.unsaved, ...withLasting(holdings, outdatedIn(holdings))]),
       ...members.filter(({ owner }) => owner === undefined || silent.has(owner.node)),
     ]
     if (silent.size > 0 || unsaved.length > 0) {
@@ -99,7 +109,10 @@ export class LeftBehinds {
       stored = await this.#readMembers()
     }
     return new Map(
-      names.map((name) => [name, { members: stored.get(name) ?? [], nodes: told.flatMap((node) => node?.get(name) ?? []) }] as const),
+      [...here].map(([name, own]) => {
+        const nodes = told.flatMap((node) => node?.get(name) ?? []).map((holdings) => withoutSessions(holdings, outdatedIn(holdings)))
+        return [name, { members: stored.get(name) ?? [], nodes, outdatedHere: outdatedIn(own) }]
+      }),
     )
   }
 
@@ -127,9 +140,17 @@ export class LeftBehinds {
       const { boot, groups } = JSON.parse(answer.toString()) as ToldNode
       const life = { node, bootEpoch: boot }
       return new Map(
-        Object.entries(groups).map(([name, { uids, held, done, unsaved = [], lasting = [] }]) => [
+        Object.entries(groups).map(([name, { uids, epochs, held, done, unsaved = [], lasting = [] }]) => [
           name,
-          { life, uids: new Set(uids), held: held.map(heard), done: done.map(heard), unsaved, lasting: lasting.map(heardLasting) },
+          {
+            life,
+            uids: new Set(uids),
+            epochs: new Map(epochs),
+            held: held.map(heard),
+            done: done.map(heard),
+            unsaved,
+            lasting: lasting.map(heardLasting),
+          },
         ]),
       )
     } catch (error) {
@@ -137,6 +158,39 @@ export class LeftBehinds {
       this.#logger.log('info', 'a node does not say what its members have of shared groups', { node, reason: error.message })
       return undefined
     }
+  }
+}
+
+/** The connections whose sessions have been opened again since. A node that stood still does not know that yet. */
+function outdatedOf({ epochs }: Holdings, members: readonly StoredMember[]): Epochs {
+  const outdated = new Map<number, number>()
+  for (const member of members) {
+    const epoch = epochs.get(member.uid)
+    if (epoch !== undefined && epoch < member.epoch) outdated.set(member.uid, epoch)
+  }
+  return outdated
+}
+
+/** Those of the connections that have records of QoS 2. */
+function withLasting({ lasting }: HandedOver, connections: Epochs): readonly SessionEpoch[] {
+  const uids = new Set(lasting.map(({ uid }) => uid))
+  return [...connections].filter(([uid]) => uids.has(uid)).map(([uid, epoch]) => ({ uid, epoch }))
+}
+
+/** Of an outdated connection only what its session has saved counts: its other records of QoS 2 may be with other members by now. */
+export function withoutSessions<Held extends HandedOver>(holdings: Held, outdated: Epochs): Held {
+  if (outdated.size === 0) return holdings
+  const isOutdated = (uid: number): boolean => outdated.has(uid) && outdated.get(uid) === holdings.epochs.get(uid)
+  const left = new HeldTable<HeldRecord>()
+  for (const record of holdings.lasting) if (isOutdated(record.uid)) left.set(record.log, record.position, record)
+  // Another member of the same node may have such a record by now: then it is listed twice.
+  const held = holdings.held.filter(({ log, position }) => left.take(log, position) === undefined)
+  return {
+    ...holdings,
+    uids: new Set([...holdings.uids].filter((uid) => !isOutdated(uid))),
+    epochs: new Map([...holdings.epochs].filter(([uid]) => !isOutdated(uid))),
+    held,
+    lasting: holdings.lasting.filter(({ uid }) => !isOutdated(uid)),
   }
 }
 
@@ -148,8 +202,15 @@ export const holdingsHandler =
     for (const name of JSON.parse(request.toString()) as readonly string[]) {
       const holdings = holdingsOf(name)
       if (holdings === undefined) continue
-      const { uids, held, done, unsaved, lasting } = holdings
-      groups[name] = { uids: [...uids], held: held.map(tell), done: done.map(tell), unsaved, lasting: lasting.map(tellLasting) }
+      const { uids, epochs, held, done, unsaved, lasting } = holdings
+      groups[name] = {
+        uids: [...uids],
+        epochs: [...epochs],
+        held: held.map(tell),
+        done: done.map(tell),
+        unsaved,
+        lasting: lasting.map(tellLasting),
+      }
     }
     // A node that is starting has no part in any group, and may not know its life yet.
     const answer: ToldNode = { boot: Object.keys(groups).length === 0 ? 0 : life().bootEpoch, groups }

@@ -36,6 +36,11 @@ export class MovedMembers {
     return records
   }
 
+  /** The node tells of the end of a connection. It may have had its seat before the node was out of reach, or with another broker. */
+  ends(uid: number, epoch: number | undefined): void {
+    if (epoch !== undefined && !this.#epochs.has(uid)) this.#epochs.set(uid, epoch)
+  }
+
   /** The node is out of reach: the clients that were back there are not waited for. */
   endRecalls(): void {
     for (const uid of this.#epochs.keys()) this.#endRecall(uid)

@@ -229,7 +229,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
         guest.giveUp(message.records.map(heard))
         return
       case 'hold':
-        guest.hold(message.uid, message.records.map(heard))
+        guest.hold(message.uid, message.records.map(heard), message.epoch)
         return
       case 'left':
         guest.left(message.uid, message.clientId)

@@ -56,7 +56,13 @@ export type MemberCall =
   | { readonly call: 'seatAway'; readonly group: number; readonly uid: number; readonly qos: number }
   | { readonly call: 'leave'; readonly group: number; readonly uid: number }
   | { readonly call: 'giveUp'; readonly group: number; readonly records: readonly ToldRecord[] }
-  | { readonly call: 'hold'; readonly group: number; readonly uid: number; readonly records: readonly ToldRecord[] }
+  | {
+      readonly call: 'hold'
+      readonly group: number
+      readonly uid: number
+      readonly epoch?: number | undefined
+      readonly records: readonly ToldRecord[]
+    }
   | { readonly call: 'left'; readonly group: number; readonly uid: number; readonly clientId: string }
   /** A client is back. Answered with `records`: those that are still with it. Earlier versions do not tell the `epoch` of its session. */
   | { readonly call: 'recall'; readonly id: number; readonly group: number; readonly uid: number; readonly epoch?: number }
@@ -83,6 +89,8 @@ export interface Given {
 /** What a broker has of one group: told to the one that takes the group over. */
 export interface ToldHoldings {
   readonly uids: readonly number[]
+  /** Earlier versions do not tell them. */
+  readonly epochs?: readonly (readonly [uid: number, epoch: number])[]
   readonly held: readonly ToldRecord[]
   readonly done: readonly ToldRecord[]
   /** As `ClusterGroup.unsavedSessions` says. Earlier versions do not tell them. */

@@ -375,6 +375,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const cursors = [{ log: LOG, next: 3, seen: 3, inFlight: [] }]
     const group = await heir.own.take(SHARED, { session, cursors }, [], {
       uids: new Set([1]),
+      epochs: new Map(),
       held: [{ log: LATE_LOG, position: 0, qos: 2 }],
       done: [{ log: LATE_LOG, position: 1, qos: 2 }],
     })

@@ -39,7 +39,8 @@ async function takeOver(t: TestContext, { persistent = true, isClosed = false, i
   t.after(() => cluster.stop())
   const [owner, guest, heir] = [cluster.node(1), cluster.node(2), cluster.node(3)]
   await owner.shares.claim(SHARED)
-  const member = new TestMember(persistent ? await cluster.storeMember(KEEPER, NAME) : 999, { qos: 2, persistent })
+  const uid = persistent ? await cluster.storeMember(KEEPER, NAME) : 999
+  const member = new TestMember(uid, { epoch: persistent ? await cluster.epochOf(KEEPER) : 1, qos: 2, persistent })
   member.isQuick = false
   const group = (await guest.join(NAME, member)) as ClusterGroup
   await group.save()
@@ -65,7 +66,7 @@ async function takeOver(t: TestContext, { persistent = true, isClosed = false, i
     await until(() => other.got.includes(2))
     return other.got.slice(0, -1)
   }
-  return { heir, uid: member.uid, killGuest, gotOfTheTwo }
+  return { heir, uid, killGuest, gotOfTheTwo }
 }
 
 suite('a node that dies before its member has a seat', { timeout: 120_000 }, () => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Brokers of a cluster in one process, as far as shared groups go: one log that all of them have, real metadata, and streams that break when a node is killed.
+import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -152,6 +153,11 @@ export class ShareCluster {
     const { session } = await this.meta.service.openSession(opening(clientId))
     await this.meta.service.subscribe(session, session.epoch, [subscription(name)])
     return session.uid
+  }
+
+  /** Of the session that meta has for the client. */
+  async epochOf(clientId: string): Promise<number> {
+    return must(await this.meta.service.findSession(opening(clientId)), 'the session is stored').session.epoch
   }
 
   /** Every node commits the messages in one turn. */
