@@ -16,6 +16,7 @@ import {
   type Proposer,
 } from './append/append.ts'
 import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append/append-number.ts'
+import { AppendsInFlight } from './append/appends-in-flight.ts'
 import { ControlProposals } from './append/control-proposals.ts'
 import { encodeMark, encodeWritten } from './append/control-record.ts'
 import { isLateForWill } from './append/late-for-will.ts'
@@ -57,8 +58,7 @@ export class Stripe implements Proposals, AppendOwner {
   #assigned: Position = 0
   /** A failed proposal has left a hole behind it: nothing is proposed until what came after it has failed too. */
   #holed = false
-  /** By the entries proposed, in their order. */
-  readonly #inFlight = new Map<Buffer, Append>()
+  readonly #inFlight = new AppendsInFlight()
   /** Those of the term that this replica leads. */
   #inFlightOfTerm = 0
   readonly #numbered: NumberedAppends
@@ -145,7 +145,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   /** Resolves when all that was accepted has its outcome, retained values included. For a log that is closed. */
   async drained(): Promise<void> {
-    if (this.#inFlight.size > 0)
+    if (this.#inFlight.all.length > 0)
       await new Promise<void>((resolve) => {
         this.#onDrained = resolve
       })
@@ -312,7 +312,7 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   batchOf(data: Buffer): RecordBatch | undefined {
-    return this.#inFlight.get(data)?.batch
+    return this.#inFlight.find(data)?.batch
   }
 
   onLeader(term: number): void {
@@ -363,10 +363,10 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   #landed(append: Append): void {
-    this.#inFlight.delete(append.data)
+    this.#inFlight.remove(append)
     this.#producers.landed(append)
     if (append.term === this.#term) this.#inFlightOfTerm--
-    if (this.#inFlight.size === 0) this.#onDrained()
+    if (this.#inFlight.all.length === 0) this.#onDrained()
   }
 
   /** The positions of a failed proposal are free again. */
@@ -386,7 +386,7 @@ export class Stripe implements Proposals, AppendOwner {
     batch.stamp(base, this.#lastAppendTimeMs, this.#term)
     const append = new Append(this, batch, data, base, this.#term, this.#ports.clock.monotonic(), number, done)
     this.#assigned = append.end
-    this.#inFlight.set(data, append)
+    this.#inFlight.add(append)
     this.#inFlightOfTerm++
     this.#producers.proposed(append)
     this.#submit(data, append)
@@ -454,7 +454,7 @@ export class Stripe implements Proposals, AppendOwner {
       if (one.kind !== 'appended') outcome = { kind: 'unknown' }
       if (--left === 0) done(outcome)
     }
-    for (const append of this.#inFlight.values()) {
+    for (const append of this.#inFlight.all) {
       if (append.term !== this.#term || !originals.some((position) => position >= append.base && position < append.end)) continue
       left++
       append.follow(settle)

@@ -25,6 +25,9 @@ interface PendingProposal {
 /** Settled ones are dropped from the array when there are this many of them. */
 const SETTLED_MAX = 1024
 
+/** Takes the place of a settled proposal at once: its waiter holds the data of the entry, which would otherwise grow old here (D-837). */
+const SETTLED: PendingProposal = { index: 0, term: 0, waiter: { committed: () => {}, failed: () => {} }, tick: 0 }
+
 export class PendingProposals {
   #pending: PendingProposal[] = []
   #settled = 0
@@ -48,7 +51,7 @@ export class PendingProposals {
   settle(entry: Entry, reply: unknown): void {
     let proposal = this.#pending[this.#settled]
     while (proposal !== undefined && proposal.index <= entry.index) {
-      this.#settled++
+      this.#pending[this.#settled++] = SETTLED
       if (proposal.index === entry.index && proposal.term === entry.term) proposal.waiter.committed(entry.index, reply)
       else proposal.waiter.failed(replacedError(entry))
       proposal = this.#pending[this.#settled]
