@@ -3,7 +3,7 @@
 import { must } from '../assert.ts'
 import { FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, Folder, REST_AT } from './crc32c-fold.ts'
 
-const POLYNOMIAL = 0x82f63b78
+export const POLYNOMIAL = 0x82f63b78
 const TABLE = buildTables()
 const FOLDER = Folder.open()
 

@@ -1,11 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // A batch of one packed record. Its size is known beforehand, so the payload is copied once, where the builder would copy it twice.
 import { crc32c } from '#base/binary/crc32c'
+import { joinCrc32c } from '#base/binary/crc32c-join'
 import { AT, BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
 import type { PackedFields } from './packed-record.ts'
 import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, packedRecordBytes, RecordBatch, writePackedRecord } from './record-batch.ts'
 
-export function packedBatch(topic: string, fields: PackedFields, payload: Buffer): RecordBatch {
+/** The CRC-32C of a payload from a place to its end, which the caller has just verified or made. */
+export interface PayloadSum {
+  readonly from: number
+  readonly crc: number
+}
+
+export function packedBatch(topic: string, fields: PackedFields, payload: Buffer, sum: PayloadSum): RecordBatch {
   const topicBytes = Buffer.byteLength(topic)
   const recordsEnd = BATCH_HEADER_BYTES + packedRecordBytes(payload)
   const length = recordsEnd + 2 + topicBytes
@@ -14,6 +21,8 @@ export function packedBatch(topic: string, fields: PackedFields, payload: Buffer
   bytes.writeUInt16BE(topicBytes, recordsEnd)
   bytes.write(topic, recordsEnd + 2, 'utf8')
   writeBatchHeader(bytes, { attributes: PACKED_ATTRIBUTES, qosMax: 1, topicCount: 1, recordCount: fields.count }, recordsEnd)
-  bytes.writeUInt32BE(crc32c(bytes, 0, AT.checked), AT.crc)
+  const summedBytes = payload.length - sum.from
+  const upToTopics = joinCrc32c(crc32c(bytes, 0, AT.checked, recordsEnd - summedBytes), sum.crc, summedBytes)
+  bytes.writeUInt32BE(crc32c(bytes, upToTopics, recordsEnd), AT.crc)
   return new RecordBatch(bytes, [topic], ENTRY_ROOM_BYTES)
 }

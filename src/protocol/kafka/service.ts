@@ -47,6 +47,8 @@ export interface Call {
   readonly version: number
   /** As the request names it. */
   readonly clientId: string
+  /** The service looks at no field of bytes of the request any more: another request may be received into that memory. It need not be called. */
+  readonly releaseBytes: () => void
 }
 
 /** Undefined: the client gets no response. A rejection ends the connection; clients then ask for metadata and try again. */

@@ -11,18 +11,16 @@ import { respondRaw } from '../security/sasl.ts'
 import type { Rights } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
 import type { Dispatcher, Guest, Response } from './dispatcher.ts'
-import { Intake, type SideOwner } from './intake.ts'
-import type { MemoryRoom } from './memory-room.ts'
+import { Intake, type IntakeGround, type SideOwner } from './intake.ts'
 import { Outlet, type OutletGround } from './outlet.ts'
 import { objectionToSize } from './request-size.ts'
 
 /** What all connections have in common. */
-export interface ConnectionGround extends LoginGround, OutletGround {
+export interface ConnectionGround extends LoginGround, IntakeGround, OutletGround {
   readonly dispatcher: Dispatcher
   readonly refusals: RefusalLog
   readonly deadlines: DeadlineWheel
   readonly share: LoopShare
-  readonly requestRoom: MemoryRoom
   readonly requestBytesMax: number
   readonly metrics: ConnectionMetrics
   readonly crash: (reason: Error) => void
@@ -49,6 +47,7 @@ const FETCH_KEY = 1
 const LOGGED_LENGTH_MAX = 256
 
 export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiring {
+  readonly borrowsChunks = true
   readonly address: string
   readonly isTls: boolean
   readonly localHost: string
@@ -85,7 +84,7 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     this.localHost = unmapped(channel.localHost?.() ?? '127.0.0.1')
     this.certificate = channel.certificate
     this.login = new Login(ground, this)
-    this.#intake = new Intake(ground.clock, ground.requestRoom, channel, this)
+    this.#intake = new Intake(ground, channel, this)
     this.#outlet = new Outlet(ground, channel, this)
     this.#acceptedMs = this.#activeMs = ground.clock.monotonic()
     this.#watch()
@@ -293,7 +292,8 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     if (this.login.expectsRaw) return respondRaw(this.login, this, frame)
     const { header, reader } = readHeader(frame)
     this.#clientId = header.clientId
-    return this.#ground.dispatcher.respond(this, header, reader)
+    const { dispatcher, frameMemory } = this.#ground
+    return dispatcher.respond(this, header, reader, frameMemory.lend(frame))
   }
 
   #settle(turn: Turn, response: Response): void {

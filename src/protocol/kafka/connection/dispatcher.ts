@@ -8,7 +8,7 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { WireReader } from '../codec/wire-reader.ts'
 import type { Login } from '../security/login.ts'
 import { saslServices } from '../security/sasl.ts'
-import { type Answer, type Caller, type Service, serve } from '../service.ts'
+import { type Answer, type Call, type Caller, type Service, serve } from '../service.ts'
 import { API_VERSIONS, apiVersionsOf } from './api-versions.ts'
 import { createRequestMetrics, type RequestMetrics } from './connection-metrics.ts'
 
@@ -50,7 +50,7 @@ export class Dispatcher {
   }
 
   /** `reader` stands behind the header. Throws, or rejects, with what the service does, and with invalid or tooLarge for a request that cannot be read. */
-  respond(caller: Guest, header: RequestHeader, reader: WireReader): Response | Promise<Response> {
+  respond(caller: Guest, header: RequestHeader, reader: WireReader, releaseBytes: Call['releaseBytes']): Response | Promise<Response> {
     const { key, version, clientId } = header
     const entry = this.#entries.get(key)
     if (entry === undefined || version < entry.service.api.versions[0] || version > entry.service.api.versions[1])
@@ -67,7 +67,7 @@ export class Dispatcher {
       metrics.seconds.add((this.#clock.monotonic() - begunMs) / 1000)
       return answer === undefined ? NO_RESPONSE : writeResponse(service.api, header, answer)
     }
-    const answer = service.answer(readRequest(service.api, version, reader), { caller, version, clientId })
+    const answer = service.answer(readRequest(service.api, version, reader), { caller, version, clientId, releaseBytes })
     return answer instanceof Promise ? answer.then(written) : written(answer)
   }
 

@@ -1,13 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cuts what a connection receives into frames. Memory is taken for bytes that have come, never for a size that is only announced.
+// Cuts what a connection receives into frames. Chunks are only borrowed, and a large frame is copied straight to where it is read. Memory is taken in
+// steps, as bytes come, never for a size that is only announced.
+import { FrameMemory } from './frame-memory.ts'
 
 const SIZE_BYTES = 4
-/** Chunks that are smaller together are joined at once: a frame that comes byte by byte must not cost an object for each. */
+/** Frames that are smaller together share a buffer: thousands of tiny frames must not cost an object each. */
 const JOINED_BYTES_MAX = 4096
+/** A frame that is not whole has room for so many bytes, and for 32 times more whenever that is used up: 4 KiB, 128 KiB, 4 MiB. */
+const ROOM = { bytesFirst: 4096, growth: 32 } as const
+const EMPTY: Buffer = Buffer.alloc(0)
 
 export class Frames {
-  readonly #chunks: Buffer[] = []
+  readonly #memory: FrameMemory
+  /** Whole frames with their sizes: one in a buffer, or several small ones. */
+  readonly #whole: Buffer[] = []
+  /** The frame that follows them, of which `#openBytes` have come. */
+  #open = EMPTY
+  #openBytes = 0
   #bytes = 0
+
+  constructor(memory = new FrameMemory()) {
+    this.#memory = memory
+  }
 
   /** Received, and not taken yet. */
   get bytes(): number {
@@ -16,51 +30,87 @@ export class Frames {
 
   /** The size that the next frame announces; undefined before that has come. */
   get nextSize(): number | undefined {
-    if (this.#bytes < SIZE_BYTES) return undefined
-    const first = this.#chunks[0] as Buffer
-    return (first.length >= SIZE_BYTES ? first : this.#head(SIZE_BYTES)).readInt32BE(0)
+    return this.#bytes < SIZE_BYTES ? undefined : (this.#whole[0] ?? this.#open).readInt32BE(0)
   }
 
   /** The key of the request in the next frame, when all of that has come. */
   get nextKey(): number | undefined {
-    const size = this.nextSize
-    if (size === undefined || this.#bytes < SIZE_BYTES + size) return undefined
-    if (size < 2) return -1
-    const first = this.#chunks[0] as Buffer
-    return (first.length >= SIZE_BYTES + 2 ? first : this.#head(SIZE_BYTES + 2)).readInt16BE(SIZE_BYTES)
+    const first = this.#whole[0]
+    if (first === undefined) return undefined
+    return first.readInt32BE(0) < 2 ? -1 : first.readInt16BE(SIZE_BYTES)
   }
 
+  /** Keeps nothing of the chunk. */
   add(chunk: Buffer): void {
-    const last = this.#chunks.at(-1)
-    if (last !== undefined && last.length + chunk.length <= JOINED_BYTES_MAX)
-      this.#chunks[this.#chunks.length - 1] = Buffer.concat([last, chunk])
-    else this.#chunks.push(chunk)
     this.#bytes += chunk.length
+    for (let at = 0; at < chunk.length; ) {
+      const end = this.#openBytes === 0 ? endOfSmallFrames(chunk, at) : at
+      if (end > at) this.#addWhole(Buffer.from(chunk.subarray(at, end)))
+      at = end > at ? end : this.#fill(chunk, at)
+    }
   }
 
-  /** The next frame without its size. All of it has come. */
+  /** The next frame without its size. All of it has come. Who is done with it may give it back to the memory. */
   take(): Buffer {
-    const length = SIZE_BYTES + (this.nextSize as number)
-    const first = this.#chunks[0] as Buffer
-    const frame = first.length >= length ? first : Buffer.concat(this.#chunks, length)
-    this.#drop(length)
-    return frame.subarray(SIZE_BYTES, length)
+    const first = this.#whole[0] as Buffer
+    const length = lengthAt(first, 0)
+    if (length === first.length) this.#whole.shift()
+    else this.#whole[0] = first.subarray(length)
+    this.#bytes -= length
+    return first.subarray(SIZE_BYTES, length)
   }
 
   clear(): void {
-    this.#drop(this.#bytes)
+    this.#whole.length = 0
+    this.#open = EMPTY
+    this.#bytes = this.#openBytes = 0
   }
 
-  #head(length: number): Buffer {
-    return Buffer.concat(this.#chunks.slice(0, length), length)
+  /** Adds to the open frame what it lacks, or to its size while that is not known. Returns the place in the chunk after what was taken. */
+  #fill(chunk: Buffer, at: number): number {
+    const had = this.#openBytes
+    let length = SIZE_BYTES
+    if (had >= SIZE_BYTES) length = lengthAt(this.#open, 0)
+    else if (had === 0 && at + SIZE_BYTES <= chunk.length) length = lengthAt(chunk, at)
+    const end = Math.min(chunk.length, at + length - had)
+    this.#openBytes += end - at
+    if (this.#openBytes > this.#open.length) this.#grow(had, Math.min(length, roomFor(this.#openBytes)))
+    chunk.copy(this.#open, had, at, end)
+    if (this.#openBytes < SIZE_BYTES || this.#openBytes < lengthAt(this.#open, 0)) return end
+    this.#addWhole(this.#open)
+    this.#open = EMPTY
+    this.#openBytes = 0
+    return end
   }
 
-  #drop(length: number): void {
-    let left = length
-    let whole = 0
-    for (let chunk = this.#chunks[0]; chunk !== undefined && chunk.length <= left; chunk = this.#chunks[++whole]) left -= chunk.length
-    this.#chunks.splice(0, whole)
-    if (left > 0) this.#chunks[0] = (this.#chunks[0] as Buffer).subarray(left)
-    this.#bytes -= length
+  #grow(usedBytes: number, length: number): void {
+    const before = this.#open
+    this.#open = this.#memory.take(length)
+    if (usedBytes === 0) return
+    before.copy(this.#open, 0, 0, usedBytes)
+    this.#memory.giveBack(before)
   }
+
+  #addWhole(frames: Buffer): void {
+    const last = this.#whole.at(-1)
+    if (last === undefined || last.length + frames.length > JOINED_BYTES_MAX) this.#whole.push(frames)
+    else this.#whole[this.#whole.length - 1] = Buffer.concat([last, frames])
+  }
+}
+
+/** Of the frame that begins there, with its size. One with a negative size is never whole. */
+const lengthAt = (bytes: Buffer, at: number): number => SIZE_BYTES + bytes.readUInt32BE(at)
+
+/** Of those from `start` on that are whole in the chunk, and fit into one shared buffer. */
+function endOfSmallFrames(chunk: Buffer, start: number): number {
+  const limit = Math.min(chunk.length, start + JOINED_BYTES_MAX)
+  let end = start
+  while (end + SIZE_BYTES <= limit && end + lengthAt(chunk, end) <= limit) end += lengthAt(chunk, end)
+  return end
+}
+
+function roomFor(bytes: number): number {
+  let room: number = ROOM.bytesFirst
+  while (room < bytes) room *= ROOM.growth
+  return room
 }

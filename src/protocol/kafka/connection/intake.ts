@@ -2,6 +2,7 @@
 // The receiving side of a connection: reads as far ahead as it needs to, and takes a large request only when there is room for all of it.
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
+import type { FrameMemory } from './frame-memory.ts'
 import { Frames } from './frames.ts'
 import type { MemoryRoom, Tenant } from './memory-room.ts'
 
@@ -16,8 +17,14 @@ export interface SideOwner {
 /** Every connection may hold so much without asking. Reading goes on up to it behind a request that waits, so that the end of the connection is seen. */
 export const SMALL_BYTES = 64 * 1024
 
+export interface IntakeGround {
+  readonly clock: Clock
+  readonly requestRoom: MemoryRoom
+  readonly frameMemory: FrameMemory
+}
+
 export class Intake implements Tenant {
-  readonly frames = new Frames()
+  readonly frames: Frames
   readonly #clock: Clock
   readonly #room: MemoryRoom
   readonly #channel: Pick<Channel, 'pause' | 'resume'>
@@ -31,12 +38,13 @@ export class Intake implements Tenant {
   #waitsForNode = false
   #isPaused = false
 
-  constructor(clock: Clock, room: MemoryRoom, channel: Pick<Channel, 'pause' | 'resume'>, owner: SideOwner) {
+  constructor({ clock, requestRoom, frameMemory }: IntakeGround, channel: Pick<Channel, 'pause' | 'resume'>, owner: SideOwner) {
+    this.frames = new Frames(frameMemory)
     this.#clock = clock
-    this.#room = room
+    this.#room = requestRoom
     this.#channel = channel
     this.#owner = owner
-    room.enter(this)
+    requestRoom.enter(this)
   }
 
   /** Of the requests that were taken and are not answered yet. */

@@ -14,6 +14,7 @@ import type { Service } from '../service.ts'
 import { type ConnectionGround, KafkaConnection } from './connection.ts'
 import { createConnectionMetrics } from './connection-metrics.ts'
 import { Dispatcher } from './dispatcher.ts'
+import { FrameMemory } from './frame-memory.ts'
 import { MemoryRoom } from './memory-room.ts'
 
 /** For the requests of all connections, and as much for their responses; less on a node that has little memory. */
@@ -133,6 +134,7 @@ export class KafkaListener implements Component {
       requestBytesMax,
       requestRoom,
       responseRoom,
+      frameMemory: new FrameMemory(),
       share: new LoopShare(clock),
       dispatcher: new Dispatcher(ports, [...this.#services, describeAcls(clock, () => security.rules)]),
       metrics: createConnectionMetrics(ports.metrics, gauges),

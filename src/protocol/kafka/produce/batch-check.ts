@@ -49,7 +49,8 @@ export function admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRules
     seal(batch)
   }
   batch.writeInt32BE(NONE, BATCH_AT.leaderEpoch)
-  return { count: batch.readInt32BE(BATCH_AT.count), newestMs: Math.max(0, newestMs), ...numberingOf(batch) }
+  const { producer, producerEpoch, firstSequence } = numberingOf(batch)
+  return { count: batch.readInt32BE(BATCH_AT.count), newestMs: Math.max(0, newestMs), producer, producerEpoch, firstSequence }
 }
 
 const UNNUMBERED: Numbering = Object.freeze({ producer: NO_PRODUCER, producerEpoch: 0, firstSequence: 0 })

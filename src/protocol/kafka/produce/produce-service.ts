@@ -10,7 +10,7 @@ import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import { NONE } from '../record/kafka-batch.ts'
+import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
 import type { Call, Caller } from '../service.ts'
 import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
 import type { AlarmHold } from './alarm-hold.ts'
@@ -50,7 +50,7 @@ export interface ProduceParts {
 interface Entry {
   readonly name: string
   readonly index: number
-  /** In the request, and from its append on in the copy that the log has. */
+  /** In the request, and from its append on in the copy that the log has. One that was not appended is void once the request's bytes are released. */
   batch: Buffer
   /** Known before the batch is looked at. */
   refusal: BatchRefusal | undefined
@@ -101,14 +101,12 @@ export class ProduceService {
   }
 
   async #answer(byTopic: readonly TopicEntries[], request: Pick<Request, 'acks' | 'timeoutMs'>, call: Call): Promise<Response | undefined> {
-    const { ports } = this.#parts
-    const entries = byTopic.flatMap((topic) => topic.entries)
-    let expire = (): void => {}
-    const expired = new Promise<void>((resolve) => {
-      expire = resolve
-    })
-    const timer = ports.clock.after(Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max), expire)
-    await Promise.race([this.#store(entries, call, expired), expired])
+    const entries: Entry[] = []
+    for (const topic of byTopic) for (const entry of topic.entries) entries.push(entry)
+    const ending = new Ending()
+    const timer = this.#parts.ports.clock.after(Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max), ending.reach)
+    this.#store(entries, call, ending)
+    await ending.reached
     timer.cancel()
     if (request.acks !== 0)
       return { topics: byTopic.map(({ name, entries }) => ({ name, partitions: entries.map(({ result }) => result) })) }
@@ -117,17 +115,15 @@ export class ProduceService {
     return undefined
   }
 
-  /** Resolves when every entry has its result. */
-  #store(entries: readonly Entry[], call: Call, expired: Promise<void>): Promise<void> {
+  /** Reaches the ending when every entry has its result. */
+  #store(entries: readonly Entry[], call: Call, { reached, reach, fail }: Ending): void {
     const connection = this.#connectionOf(call.caller)
     if (this.#parts.standing?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
     const isReady =
       !this.#parts.alarms.isRaised && entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
-    const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, call.caller, expired), expired])
+    const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, call.caller, reached), reached])
     const due = isReady && connection.unappended === 0 ? undefined : Promise.all([connection.last, prepared])
-    return new Promise((resolve, reject) => {
-      connection.last = this.#appendAll(entries, call, due, resolve).catch(reject)
-    })
+    connection.last = this.#appendAll(entries, call, due, reach).catch(fail)
   }
 
   /** Looks topics up, makes logs, and waits for room. An entry for which that fails is given the reason. */
@@ -171,6 +167,7 @@ export class ProduceService {
       this.#refuse(entry, refusal, call.caller)
       settle()
     }
+    call.releaseBytes()
     connection.unappended--
     settle()
   }
@@ -186,7 +183,7 @@ export class ProduceService {
     if (topic === undefined || log === undefined) return NO_LOG
     const fields = admitBatch(ports, batch, topic.rules, version)
     if (fields instanceof BatchRefusal) return fields
-    const packed = packedBatch(topic.name, fields, batch)
+    const packed = packedBatch(topic.name, fields, batch, { from: BATCH_AT.attributes, crc: batch.readUInt32BE(BATCH_AT.crc) })
     entry.batch = packed.bytes.subarray(packed.recordsEnd - batch.length, packed.recordsEnd)
     store.append(log, packed, (outcome) => {
       if (outcome.kind === 'appended') this.#stored(entry, topic, log, fields, outcome.basePosition)
@@ -243,6 +240,16 @@ export class ProduceService {
     }
     return connection
   }
+}
+
+/** The moment at which a request is answered: all its batches have their results, or its time is up. */
+class Ending {
+  reach!: () => void
+  fail!: (error: unknown) => void
+  readonly reached = new Promise<void>((resolve, reject) => {
+    this.reach = resolve
+    this.fail = reject
+  })
 }
 
 function refusalOfTopic(name: string, acks: number, { rights }: Caller): BatchRefusal | undefined {

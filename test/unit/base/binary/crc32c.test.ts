@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { crc32c } from '#base/binary/crc32c'
 import { FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, Folder } from '#base/binary/crc32c-fold'
+import { joinCrc32c } from '#base/binary/crc32c-join'
 
 test('CRC-32C of the vectors of RFC 3720 B.4', () => {
   assert.equal(crc32c(Buffer.alloc(32)), 0x8a9136aa)
@@ -37,6 +38,16 @@ test('a long input, which is shortened first, has the CRC of its short pieces', 
         inPieces(seed, 2 * start, 2 * start + length),
         `${length} bytes`,
       )
+    }
+  }
+})
+
+test('the CRCs of two parts are joined to that of the whole', () => {
+  const bytes = createHash('shake128', { outputLength: 1_100_000 }).digest()
+  for (const cut of [0, 1, 36, 1000]) {
+    for (const length of [0, 1, 2, 255, 4096, 66_173, 0xf_ffff, 0x10_0000]) {
+      const joined = joinCrc32c(crc32c(bytes, 0, 0, cut), crc32c(bytes, 0, cut, cut + length), length)
+      assert.equal(joined, crc32c(bytes, 0, 0, cut + length), `${cut} and ${length} bytes`)
     }
   }
 })

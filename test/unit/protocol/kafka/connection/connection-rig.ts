@@ -14,6 +14,7 @@ import { bytes, int32, type ReadShape, type Shape, type WrittenShape } from '../
 import { type ConnectionGround, KafkaConnection } from '../../../../../src/protocol/kafka/connection/connection.ts'
 import { createConnectionMetrics } from '../../../../../src/protocol/kafka/connection/connection-metrics.ts'
 import { Dispatcher } from '../../../../../src/protocol/kafka/connection/dispatcher.ts'
+import { FrameMemory } from '../../../../../src/protocol/kafka/connection/frame-memory.ts'
 import { Frames } from '../../../../../src/protocol/kafka/connection/frames.ts'
 import { MemoryRoom } from '../../../../../src/protocol/kafka/connection/memory-room.ts'
 import { describeAcls } from '../../../../../src/protocol/kafka/security/describe-acls.ts'
@@ -75,6 +76,7 @@ export class ConnectionRig {
       share: new LoopShare(clock),
       requestRoom: new MemoryRoom(clock, 3 * MIB),
       responseRoom: new MemoryRoom(clock, 3 * MIB),
+      frameMemory: new FrameMemory(),
       requestBytesMax: 2.5 * MIB,
       metrics: createConnectionMetrics(NO_METRICS, { connections: new Map(), requestBytes: () => 0, responseBytes: () => 0 }),
       takesSecretsWithoutTls: () => false,

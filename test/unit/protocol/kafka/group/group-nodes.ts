@@ -166,7 +166,12 @@ export class GroupNode {
       this.#services.find((one) => one.api.key === api.key),
       'the request is served',
     )
-    const answer = await service.answer(through(api.request, request), { caller: this.#caller, version, clientId: 'client' })
+    const answer = await service.answer(through(api.request, request), {
+      caller: this.#caller,
+      version,
+      clientId: 'client',
+      releaseBytes: () => {},
+    })
     return through(api.response, answer as WrittenShape<Response>)
   }
 

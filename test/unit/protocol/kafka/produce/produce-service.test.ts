@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { NodeCompression } from '#runtime'
 import { PublisherHold } from '../../../../../src/broker/alarm/publisher-hold.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -34,7 +34,7 @@ function rig(filter?: string) {
   const wait = (): Promise<void> => new Promise((resolve, reject) => waits.push({ resolve, reject }))
   const append = (_log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void => {
     const cursor = new RecordCursor()
-    cursor.reset(batch)
+    cursor.reset(RecordBatch.parse(batch.bytes))
     cursor.next()
     appended.push(...messagesIn(batch.bytes.subarray(cursor.payloadStart, cursor.end)).map(({ value }) => value))
     answers.push(done)
@@ -54,8 +54,11 @@ function rig(filter?: string) {
   })
   /** Resolves with the error code. */
   const send = async (records: Buffer, { index = 0, name = 'orders', acks = -1 } = {}): Promise<number | undefined> => {
-    const request = { transactionalId: null, acks, timeoutMs: TIMEOUT_MS, topics: [{ name, partitions: [{ index, records }] }] }
-    return (await service.answer(request, caller.call(11)))?.topics[0]?.partitions[0]?.error
+    const bytes = Buffer.from(records)
+    const request = { transactionalId: null, acks, timeoutMs: TIMEOUT_MS, topics: [{ name, partitions: [{ index, records: bytes }] }] }
+    // As when the next request is received into the same memory.
+    const call = { ...caller.call(11), releaseBytes: () => void bytes.fill(0xff) }
+    return (await service.answer(request, call))?.topics[0]?.partitions[0]?.error
   }
   const answerAll = async (outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }): Promise<void> => {
     await settled(clock)

@@ -44,7 +44,7 @@ export class FakeCaller implements Caller {
   }
 
   call(version: number): Call {
-    return { caller: this, version, clientId: 'test' }
+    return { caller: this, version, clientId: 'test', releaseBytes: () => {} }
   }
 
   whenClosed(closed: () => void): () => void {
