@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 
 export const PASSWORD = 'password of this test'
+const PASSING_STATUSES: readonly number[] = [503, 504]
 
 export interface Connector {
   readonly state: string
@@ -56,9 +57,14 @@ export class ConnectorApi {
   async until(name: string, isSo: (now: Connector) => boolean, waitMsMax = 300_000): Promise<Connector> {
     const end = performance.now() + waitMsMax
     for (;;) {
-      const now = (await this.ask('GET', `/connectors/${name}`)) as Connector
-      if (isSo(now)) return now
-      assert.ok(performance.now() < end, `${name} has not become as wanted: ${JSON.stringify(now)}`)
+      const { status, text } = await this.#send('GET', `/connectors/${name}`)
+      // While leaders change, a node may be unable to answer.
+      if (!PASSING_STATUSES.includes(status)) {
+        assert.equal(status, 200, text)
+        const now = JSON.parse(text) as Connector
+        if (isSo(now)) return now
+      }
+      assert.ok(performance.now() < end, `${name} has not become as wanted: ${text}`)
       await new Promise((resolve) => setTimeout(resolve, 100))
     }
   }
@@ -73,13 +79,16 @@ export class ConnectorApi {
   }
 
   async ask(method: string, path: string, body?: unknown): Promise<unknown> {
-    const headers = { authorization: `Bearer ${this.#token}`, 'content-type': 'application/json' }
-    const request = { method, headers, ...(body !== undefined && { body: JSON.stringify(body) }) }
-    const send = (): Promise<Response> => fetch(`http://127.0.0.1:${this.port}/api/v1${path}`, request)
-    // A connection that was kept open may just have ended.
-    const response = await (method === 'GET' ? send().catch(send) : send())
-    const text = await response.text()
-    assert.ok(response.ok, `${method} ${path}: ${response.status} ${text}`)
+    const { status, text } = await this.#send(method, path, body)
+    assert.ok(status < 300, `${method} ${path}: ${status} ${text}`)
     return text === '' ? undefined : JSON.parse(text)
+  }
+
+  async #send(method: string, path: string, body?: unknown): Promise<{ readonly status: number; readonly text: string }> {
+    // A connection that is kept may be closed by the node at the moment of its next use.
+    const headers = { authorization: `Bearer ${this.#token}`, 'content-type': 'application/json', connection: 'close' }
+    const request = { method, headers, ...(body !== undefined && { body: JSON.stringify(body) }) }
+    const response = await fetch(`http://127.0.0.1:${this.port}/api/v1${path}`, request)
+    return { status: response.status, text: await response.text() }
   }
 }

@@ -3,9 +3,12 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import type { TestContext } from 'node:test'
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core'
 
 const CHROMIUM = '/usr/bin/chromium'
+/** For whatever a page is waited for, on a machine that is slow and busy. */
+const WAIT_MS_MAX = 120_000
+const CARRIED_CELL = 3
 
 export function launchChromium(): Promise<Browser> {
   assert.ok(existsSync(CHROMIUM), 'this test needs the Debian package chromium: apt-get install -y chromium')
@@ -21,6 +24,7 @@ export async function openPage(
   options: BrowserContextOptions = {},
 ): Promise<Page> {
   const page = await browser.newPage(options)
+  page.setDefaultTimeout(WAIT_MS_MAX)
   const objections: string[] = []
   page.on('pageerror', (error) => objections.push(error.message))
   page.on('dialog', (dialog) => objections.push(`dialog: ${dialog.message()}`))
@@ -40,4 +44,9 @@ export async function logIn(page: Page, password: string, username = 'admin'): P
   await page.getByLabel('User name').fill(username)
   await page.getByLabel('Password').fill(password)
   await page.keyboard.press('Enter')
+}
+
+/** `row`: of a connector. The cells before that of the carried messages may show the same number: those that wait, and their rate. */
+export async function untilCarried(row: Locator, count: number): Promise<void> {
+  await row.getByRole('cell').nth(CARRIED_CELL).getByText(String(count), { exact: true }).waitFor()
 }

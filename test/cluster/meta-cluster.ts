@@ -2,6 +2,7 @@
 // A cluster of real processes that share metadata, a client of its key-value store, and histories of what several clients saw.
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvClient } from '#contract/client/kv-client'
@@ -209,7 +210,7 @@ export class MetaCluster {
         const leader = await this.#leaderKnownTo(node)
         if (leader !== undefined && among.includes(leader)) return leader
       }
-      await new Promise((resolve) => setImmediate(resolve))
+      await pause(10)
     }
   }
 

@@ -3,6 +3,7 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { ServerProcess, TestLife } from './server-process.ts'
 
 /** Resident memory in KiB: now, and at its highest. Linux. */
@@ -57,6 +58,8 @@ export async function untilMetric(server: ServerProcess, series: string, wanted:
   for (;;) {
     const value = await metric(server, series)
     if (wanted(value)) return value
+    // Without a pause, asking would take the processors from what is waited for.
+    await pause(10)
   }
 }
 

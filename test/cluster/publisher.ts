@@ -18,8 +18,6 @@ export interface PublisherOptions {
 }
 
 const WINDOW_DEFAULT = 200
-/** In a CONNACK of 3.1.1. */
-const SERVER_UNAVAILABLE = 3
 const FILLING_BYTES = 1024 * 1024
 
 /** A constant, though it looks random: the key stream of a cipher. */
@@ -49,8 +47,7 @@ export class Publisher {
 
   /** Tries again as long as the server says that it can't serve at the moment. */
   async connect(port: number): Promise<void> {
-    let { client, connack } = await RawClient.connect(port, this.name, { clean: false })
-    while (connack.returnCode === SERVER_UNAVAILABLE) ({ client, connack } = await RawClient.connect(port, this.name, { clean: false }))
+    const { client, connack } = await RawClient.connectPatiently(port, this.name, { clean: false })
     assert.equal(connack.returnCode, 0)
     this.#client = client
     client.onPacket = (packet) => this.#onPacket(packet)
@@ -143,7 +140,7 @@ export class Publisher {
 
 /** Makes the persistent session that is going to read everything, and leaves. */
 export async function subscribeAndLeave(port: number, clientId: string, qos: 1 | 2, filter = 'load/#'): Promise<void> {
-  const { client } = await RawClient.connect(port, clientId, { clean: false })
+  const { client } = await RawClient.connectPatiently(port, clientId, { clean: false })
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter, qos }] })
   await client.next('suback')
   await client.disconnect()
@@ -155,7 +152,7 @@ export async function readAll(
   clientId: string,
   done: (received: readonly IPublishPacket[]) => boolean,
 ): Promise<IPublishPacket[]> {
-  const { client, connack } = await RawClient.connect(port, clientId, { clean: false })
+  const { client, connack } = await RawClient.connectPatiently(port, clientId, { clean: false })
   assert.equal(connack.returnCode, 0, 'the subscriber is let in')
   assert.ok(connack.sessionPresent, 'the subscriber’s session has survived')
   const received: IPublishPacket[] = []

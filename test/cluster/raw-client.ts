@@ -2,9 +2,13 @@
 // A client that does what the test says and nothing by itself: no reconnecting, no resending, acknowledgements only on request.
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
 import { generate, type IConnackPacket, type IConnectPacket, type Packet, parser } from 'mqtt-packet'
 
 export type ConnectOptions = Partial<Omit<IConnectPacket, 'cmd'>>
+
+const SERVER_UNAVAILABLE_V3 = 3
+const SERVER_UNAVAILABLE_V5 = 0x88
 
 export class RawClient {
   readonly #socket: Socket
@@ -47,6 +51,20 @@ export class RawClient {
   ): Promise<{ client: RawClient; connack: IConnackPacket }> {
     const client = await RawClient.open(port, (options.protocolVersion ?? 4) as 3 | 4 | 5)
     return { client, connack: await client.introduce(clientId, options) }
+  }
+
+  /** Connects again as long as the server says that it can't serve at the moment, as it may while leaders change. */
+  static async connectPatiently(
+    port: number,
+    clientId: string,
+    options: ConnectOptions = {},
+  ): Promise<{ client: RawClient; connack: IConnackPacket }> {
+    for (;;) {
+      const { client, connack } = await RawClient.connect(port, clientId, options)
+      if (connack.returnCode !== SERVER_UNAVAILABLE_V3 && connack.reasonCode !== SERVER_UNAVAILABLE_V5) return { client, connack }
+      client.destroy()
+      await pause(50)
+    }
   }
 
   /** Sends CONNECT and waits for CONNACK. */

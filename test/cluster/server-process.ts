@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // A real node in a process of its own, with a data directory that outlives it.
 import { type ChildProcess, spawn } from 'node:child_process'
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { freePort } from './free-ports.ts'
+
+export { freePort, freePortsFrom } from './free-ports.ts'
 
 export const EXECUTABLE = fileURLToPath(new URL('../../roles/robustmq.cjs', import.meta.url))
 
@@ -174,49 +175,18 @@ function launch([command, ...words]: readonly string[], environment: Readonly<Re
   return spawn(command as string, words, { env: { ...process.env, ...environment }, stdio: ['ignore', 'pipe', 'pipe'] })
 }
 
-/** Below the ports of outgoing connections, one of which would otherwise take the port between this look at it and the start of the server. */
-export async function freePort(): Promise<number> {
-  for (;;) {
-    const port = randomInt(PORT_MIN, PORT_MAX + 1)
-    if (chosen.has(port) || !(await isFree(port))) continue
-    chosen.add(port)
-    return port
-  }
-}
-
-/** The first of so many ports in a row, none of which anybody else is given. */
-export async function freePortsFrom(count: number): Promise<number> {
-  for (;;) {
-    const first = await freePort()
-    const others = Array.from({ length: count - 1 }, (_, at) => first + at + 1)
-    const areFree = await Promise.all(others.map(async (port) => !chosen.has(port) && (await isFree(port))))
-    if (areFree.includes(false)) continue
-    for (const port of others) chosen.add(port)
-    return first
-  }
-}
-
-/** Nobody may listen there yet. */
-const chosen = new Set<number>()
-
-/** Linux takes ports of outgoing connections from here on, others from higher up. */
-const OUTGOING_PORT_MIN = 32_768
-/** `fetch` refuses some ports, of which 10080 is the highest. */
-const REFUSED_PORT_MAX = 10_080
-/** TEST_PORTS=22000-22999 keeps the tests within that range, on a machine that several people share. */
-const [PORT_MIN = REFUSED_PORT_MAX + 1, PORT_MAX = OUTGOING_PORT_MIN - 1] = process.env['TEST_PORTS']?.split('-').map(Number) ?? []
-
-export const isFree = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const server = createServer()
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-  })
-
 /** A directory for one test, removed after it. */
 export function temporaryDirectory(context: TestLife): string {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
-  // A test that failed may leave a server behind that is killed only after this.
-  context.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }))
+  const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
+  context.after(() => {
+    try {
+      remove()
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY') throw error
+      // Hooks run in the order in which they were added, so a server that writes there is killed only after this one.
+      process.once('exit', remove)
+    }
+  })
   return directory
 }

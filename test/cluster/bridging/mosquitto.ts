@@ -4,7 +4,8 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort, isFree } from '../server-process.ts'
+import { isListenedOn } from '../free-ports.ts'
+import { freePort } from '../server-process.ts'
 
 export const withoutMosquitto = spawnSync('mosquitto', ['-h']).error !== undefined && 'there is no mosquitto command here'
 
@@ -32,7 +33,7 @@ export class Mosquitto {
   /** Resolves when it listens. */
   async start(): Promise<void> {
     this.#process = spawn('mosquitto', ['-c', this.#config], { stdio: 'ignore' })
-    while (await isFree(this.port)) await new Promise((resolve) => setTimeout(resolve, 20))
+    while (!(await isListenedOn(this.port))) await new Promise((resolve) => setTimeout(resolve, 20))
   }
 
   /** It saves what it has. */

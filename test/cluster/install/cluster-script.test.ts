@@ -3,19 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { freePort, isFree, ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { freePortsFrom, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const SCRIPT = fileURLToPath(new URL('../../../scripts/cluster.js', import.meta.url))
 const PORTS = 30
-
-/** The first of so many free ports in a row. */
-async function freePorts(): Promise<number> {
-  for (;;) {
-    const first = await freePort()
-    const others = await Promise.all(Array.from({ length: PORTS }, (_, index) => isFree(first + index)))
-    if (others.every((free) => free)) return first
-  }
-}
 
 test('three nodes start, one is killed and started again, Ctrl-C stops all', async (context) => {
   // Before the directory goes, in which the nodes are found.
@@ -26,7 +17,7 @@ test('three nodes start, one is killed and started again, Ctrl-C stops all', asy
     assert.equal(await script.exited, 0, script.stdout + script.stderr)
     return script.stdout
   }
-  const cluster = await ServerProcess.run(['--directory', directory, '--ports', String(await freePorts())], SCRIPT)
+  const cluster = await ServerProcess.run(['--directory', directory, '--ports', String(await freePortsFrom(PORTS))], SCRIPT)
   await cluster.untilWritten('Press Ctrl-C')
   for (const node of [1, 2, 3]) assert.match(cluster.stdout, new RegExp(`^node ${node} is ready: http 127\\.0\\.0\\.1:`, 'm'))
 

@@ -3,16 +3,16 @@
 import { type ChildProcess, execFileSync, type SpawnOptions, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { chownSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
-import { connect } from 'node:net'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { isListenedOn } from '../free-ports.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 
 export interface UserServer {
   readonly port: number
   readonly directory: string
   readonly process: ChildProcess
-  /** Starts the server once more, with what it has on disk. */
+  /** Starts the server once more when this process has ended, with what it has on disk. */
   readonly restart: () => Promise<UserServer>
 }
 
@@ -56,18 +56,9 @@ export async function launch(
   })
   const over = gone.then(() => Promise.reject(new Error(`${program} ended: ${said}`)))
   over.catch(() => undefined)
-  while (!(await Promise.race([answers(port), over]))) await new Promise((resolve) => setTimeout(resolve, 50))
-  return { port, directory, process: child, restart: () => launch(context, directory, port, command, owner) }
+  while (!(await Promise.race([isListenedOn(port), over]))) await new Promise((resolve) => setTimeout(resolve, 50))
+  return { port, directory, process: child, restart: () => gone.then(() => launch(context, directory, port, command, owner)) }
 }
-
-const answers = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => {
-      socket.destroy()
-      resolve(true)
-    })
-    socket.on('error', () => resolve(false))
-  })
 
 export async function startPostgresql(context: TestContext): Promise<UserServer | undefined> {
   const versions = [18, 17, 16, 15, 14, 13].map((version) => `/usr/lib/postgresql/${version}/bin`)
