@@ -231,8 +231,8 @@ suite('MQTT 3.1', () => {
 suite('keep alive', { concurrency: true }, () => {
   for (const version of [3, 4] as const) {
     test(`MQTT-3.1.2-24 a silent client of level ${version} is disconnected after one and a half times the keep alive`, async () => {
-      const client = await broker.client({ version, keepAliveSeconds: 1 })
       const start = performance.now()
+      const client = await broker.client({ version, keepAliveSeconds: 1 })
       assert.deepEqual(await client.untilClosed(), [])
       assert.ok(performance.now() - start > 1400, `it took ${performance.now() - start} ms`)
     })

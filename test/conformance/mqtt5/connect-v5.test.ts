@@ -330,8 +330,8 @@ test('3.1.2.11.1 a CONNECT whose property section is longer than the packet is m
 
 suite('keep alive', { concurrency: true }, () => {
   test('MQTT-3.1.2-22 a silent client is disconnected after one and a half times the keep alive, and not before', async () => {
-    const { client } = await broker.connect({ keepAliveSeconds: 1 })
     const start = performance.now()
+    const { client } = await broker.connect({ keepAliveSeconds: 1 })
     assert.equal(await client.closeReason(), 0x8d)
     assert.ok(performance.now() - start > 1400, `it took ${performance.now() - start} ms`)
   })

@@ -141,7 +141,7 @@ suite('messages', () => {
     const { client, clientId } = await broker.persistent()
     await client.subscribe(topic, 2)
     const publisher = await broker.client()
-    await publisher.publish(topic, 'sent', { qos: 2, properties: [['messageExpiry', 1]] })
+    await publisher.publish(topic, 'sent', { qos: 2, properties: [['messageExpiry', 2]] })
     const { packetId } = await client.next('publish')
     client.destroy()
     await publisher.publish(topic, 'never sent', { qos: 2, properties: [['messageExpiry', 1]] })

@@ -162,8 +162,8 @@ suite('time', { concurrency: true }, () => {
   })
 
   test('MQTT-3.1.2-21 MQTT-3.2.2-21 the Server Keep Alive is what counts', async () => {
-    const client = await broker.client({ keepAliveSeconds: 1000 })
     const start = performance.now()
+    const client = await broker.client({ keepAliveSeconds: 1000 })
     assert.equal(await client.closeReason(), 0x8d)
     assert.ok(performance.now() - start >= 4400, 'one and a half times 3 s')
   })

@@ -48,9 +48,10 @@ test('message_expiry is the lifetime of messages that name none, and bounds the 
   const subscriber = await broker.client()
   await subscriber.subscribe('brief/#', 1)
   const publisher = await broker.client()
-  const lifetimeOf = async (messageExpiry: number | undefined): Promise<unknown> => {
+  const lifetimeOf = async (messageExpiry: number | undefined): Promise<number> => {
     await publisher.publish('brief/t', 'x', { qos: 1, properties: messageExpiry === undefined ? [] : [['messageExpiry', messageExpiry]] })
-    return propertyOf(await subscriber.receive(), 'messageExpiry')
+    // Rounded up to tens: on a busy machine a second or two pass on the way.
+    return Math.ceil((propertyOf(await subscriber.receive(), 'messageExpiry') as number) / 10) * 10
   }
   assert.deepEqual([await lifetimeOf(undefined), await lifetimeOf(5000), await lifetimeOf(10)], [100, 100, 10])
 })

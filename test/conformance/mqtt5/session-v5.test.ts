@@ -43,9 +43,9 @@ suite('expiry', { concurrency: true }, () => {
   })
 
   test('MQTT-4.1.0-1 a session does not end while its client is connected', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(1) })
+    const { client, clientId } = await broker.connect({ properties: lasting(3) })
     await client.subscribe(clientId, 1)
-    await broker.secondsPass(2)
+    await broker.secondsPass(4)
     await client.publish(clientId, 'here', { qos: 1 })
     assert.equal((await client.receive()).payload, 'here')
     await client.disconnect()

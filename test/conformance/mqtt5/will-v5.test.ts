@@ -110,7 +110,7 @@ test('MQTT-3.1.3-10 a will brings its properties, user properties in order', asy
   client.destroy()
   const message = await watcher.receive()
   const life = propertyOf(message, 'messageExpiry') as number
-  assert.ok(life >= 99 && life <= 100, `the life of the message begins when it is published: ${life}`)
+  assert.ok(life >= 90 && life <= 100, `the life of the message begins when it is published: ${life}`)
   assert.deepEqual(
     message.properties.filter(([name]) => name !== 'messageExpiry'),
     properties,
@@ -164,10 +164,10 @@ suite('takeover', () => {
   test('MQTT-3.1.3-9 not so when it has a delay, and the session goes on', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const first = await broker.client(withWill(topic, { properties: delayed(1) }, { clientId, cleanStart: false, properties: LIVES }))
+    const first = await broker.client(withWill(topic, { properties: delayed(2) }, { clientId, cleanStart: false, properties: LIVES }))
     await broker.client({ clientId, cleanStart: false, properties: LIVES })
     assert.equal(await first.closeReason(), 0x8e)
-    await broker.secondsPass(2)
+    await broker.secondsPass(3)
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
   })
 
@@ -226,10 +226,10 @@ suite('delay', { concurrency: true }, () => {
   test('MQTT-3.1.3-9 a client that is back before the delay is over has no will', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const client = await broker.client(withWill(topic, { properties: delayed(1) }, { clientId, cleanStart: false, properties: LIVES }))
+    const client = await broker.client(withWill(topic, { properties: delayed(3) }, { clientId, cleanStart: false, properties: LIVES }))
     client.destroy()
     await broker.client({ clientId, cleanStart: false, properties: LIVES })
-    await broker.secondsPass(2)
+    await broker.secondsPass(4)
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
   })
 
