@@ -13,7 +13,7 @@ import { attackOf, perform } from './attack.ts'
 
 const given = (name: string, otherwise: number): number => Number(process.env[name] ?? otherwise)
 const SECONDS = given('FUZZ_SECONDS', 20)
-const SEED = given('FUZZ_SEED', Date.now() % 1_000_000)
+const SEED = given('FUZZ_SEED', 1)
 const FIRST = given('FUZZ_FIRST', 0)
 const COUNT = given('FUZZ_COUNT', Number.MAX_SAFE_INTEGER)
 

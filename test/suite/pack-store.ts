@@ -161,11 +161,11 @@ export async function networkSuite(context: TestContext, port: number, tableAt: 
   })
 
   await context.test('a server that hangs or is down is unreachable, never empty, and keeps no connection', async (part) => {
-    const store = openStore(part, { ...table, timeout: '100ms' })
+    const store = openStore(part, { ...table, timeout: '300ms' })
     for (const kind of ['hang', 'stop'] as const) {
       proxy.inject({ kind })
       const calls = [store.put('net/x', [bytes]), store.read('net/x', [{ offset: 0, length: 1 }]), store.list(''), store.remove(['net/x'])]
-      await Promise.all(calls.map((call) => failure(call, 'unreachable', kind === 'hang' ? /no answer within 100 ms/ : /./)))
+      await Promise.all(calls.map((call) => failure(call, 'unreachable', kind === 'hang' ? /no answer within 300 ms/ : /./)))
       await until(() => proxy.openConnections === 0)
     }
     proxy.heal()

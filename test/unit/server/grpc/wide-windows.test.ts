@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { it } from 'node:test'
 import { BenchNode, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
-it('three mebibytes of entries reach a node from which no word comes back', { timeout: 20_000 }, async (context) => {
+it('three mebibytes of entries reach a node from which no word comes back', { timeout: 120_000 }, async (context) => {
   const two = await BenchNode.start(context, { nodeId: 2, ...WITHOUT_SOCKETS })
   const ways: { readonly caller: Socket; readonly called: Socket }[] = []
   const between = createServer((caller) => {

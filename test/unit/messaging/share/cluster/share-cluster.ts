@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Clock, Timer } from '#base/port/clock'
+import type { Timer } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { DuplexListener, RpcClient, RpcDuplex, RpcServer, RpcService } from '#contract/client/cluster/rpc'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
@@ -16,34 +16,37 @@ import { CursorSaver } from '../../../../../src/messaging/consumer/cursor-saver.
 import { ClusterShares } from '../../../../../src/messaging/share/cluster/cluster-shares.ts'
 import type { HeldRecord } from '../../../../../src/messaging/share/held-record.ts'
 import { ShareGroups, type ShareSettings } from '../../../../../src/messaging/share/share-groups.ts'
+import { HandClock } from '../../../hand-clock.ts'
 import { createMetaNode, type MetaNode, opening, subscription } from '../../../meta/meta-node.ts'
 
 export const LOG: LogId = 0
 /** Has the same records. */
 export const LATE_LOG: LogId = 1
-/** So many times faster than that of the wall. */
-const SPEED = 10
+/** What passes with each tick of a millisecond. */
+const TICK_MS = 10
 
-class FastClock implements Clock {
-  monotonic(): number {
-    return performance.now() * SPEED
+/** Runs ten times as fast as the wall clock, and stands still while the process does: a busy machine makes no call run out of time. */
+class FastClock extends HandClock {
+  #ticker: NodeJS.Timeout | undefined
+
+  constructor() {
+    super(1_700_000_000_000)
   }
 
-  realtime(): number {
-    return 1_700_000_000_000 + Math.floor(this.monotonic())
+  override after(delayMs: number, fire: () => void): Timer {
+    this.#ticker ??= setInterval(() => this.#tick(), 1)
+    return super.after(delayMs, fire)
   }
 
-  after(delayMs: number, fire: () => void): Timer {
-    const timer = setTimeout(fire, delayMs / SPEED)
-    return { cancel: () => clearTimeout(timer) }
-  }
-
-  endOfJob(fire: () => void): void {
-    this.endOfTurn(fire)
-  }
-
-  endOfTurn(fire: () => void): void {
+  override endOfTurn(fire: () => void): void {
     setImmediate(fire)
+  }
+
+  #tick(): void {
+    this.pass(TICK_MS)
+    if (this.timerCount > 0) return
+    clearInterval(this.#ticker)
+    this.#ticker = undefined
   }
 }
 
