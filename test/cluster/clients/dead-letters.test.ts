@@ -20,11 +20,15 @@ interface Arrived {
 
 test('dead letters go through the connector again, and are none any more when the target has taken them', async (context) => {
   const arrived: Arrived[] = []
+  const refused = new Set<unknown>()
   let refuses = (payload: unknown): boolean => typeof payload !== 'number'
   const service = createServer((request, response) => {
     void json(request).then((body) => {
       const record = body as Arrived
-      if (refuses(record.payload)) return response.writeHead(422).end(`no number: ${record.payload}`)
+      if (refuses(record.payload)) {
+        refused.add(record.payload)
+        return response.writeHead(422).end(`no number: ${record.payload}`)
+      }
       arrived.push(record)
       return response.end()
     })
@@ -59,8 +63,9 @@ test('dead letters go through the connector again, and are none any more when th
 
   // Refused again, they are what they were.
   refuses = (payload) => payload !== 'b'
+  refused.clear()
   assert.equal(await api.replay('hook'), 3)
-  await untilLetters((left) => payloads(left).join() === 'c,a')
+  await untilLetters((left) => refused.has('a') && refused.has('c') && payloads(left).join() === 'c,a')
 
   refuses = () => false
   assert.equal(await api.replay('hook', 'none'), 0)

@@ -3,24 +3,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IPublishPacket } from 'mqtt-packet'
+import { eventually } from '../eventually.ts'
+import { metric } from '../process-figures.ts'
 import { distinctReached, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
-const MESSAGES = 1_200
-/** The first are due so long after they were sent; the others a second, two, three later. */
-const DELAY_SECONDS = 3
-const SPREAD_SECONDS = 4
+/** Lives of the process that end by a kill: the first at once, the others while messages are being published. */
+const LIVES = 5
+const MESSAGES_EACH_LIFE = 240
+const MESSAGES = LIVES * MESSAGES_EACH_LIFE
+/** Messages are due a second after they were sent, or two, or three. */
+const SPREAD_SECONDS = 3
 /** Messages that a watcher sees after a start before the process is killed again. */
 const KILL_AFTER = 40
-const KILLS = 4
 
-const delayOf = (at: number): number => DELAY_SECONDS + (at % SPREAD_SECONDS)
+const delayOf = (at: number): number => 1 + (at % SPREAD_SECONDS)
 
-/** Publishes all; resolves when they are acknowledged. */
-async function publishAll(port: number, qos: 1 | 2): Promise<void> {
+/** Publishes the messages of a life; resolves when they are acknowledged. */
+async function publishOfLife(port: number, qos: 1 | 2, life: number): Promise<void> {
   const { client } = await RawClient.connect(port, 'publisher', { clean: false })
-  for (let at = 0; at < MESSAGES; at++) {
+  for (let at = life * MESSAGES_EACH_LIFE; at < (life + 1) * MESSAGES_EACH_LIFE; at++) {
     const topic = `$delayed/${delayOf(at)}/load/d${at % SPREAD_SECONDS}`
     client.send({ cmd: 'publish', topic, payload: `d:${at}.`, qos, dup: false, retain: false, messageId: at + 1 })
   }
@@ -30,7 +33,7 @@ async function publishAll(port: number, qos: 1 | 2): Promise<void> {
     if (cmd === 'pubrec') client.send({ cmd: 'pubrel', messageId: messageId as number })
     return cmd === 'pubrec'
   }
-  for (let left = MESSAGES; left > 0; left--) await client.next(last)
+  for (let left = MESSAGES_EACH_LIFE; left > 0; left--) await client.next(last)
   client.destroy()
 }
 
@@ -41,24 +44,25 @@ for (const qos of [1, 2] as const) {
     const directory = temporaryDirectory(context)
     let server = await ServerProcess.start({ directory, context })
     await subscribeAndLeave(server.port, 'reader', 2)
-    const sentMs = Date.now()
-    await publishAll(server.port, qos)
+    const sentMs = [Date.now()]
+    await publishOfLife(server.port, qos, 0)
     await server.kill()
-    let seen = 0
-    for (let kill = 0; kill < KILLS; kill++) {
+
+    for (let life = 1; life < LIVES; life++) {
       server = await ServerProcess.start({ directory, context })
-      const { client: watcher } = await RawClient.connect(server.port, `watcher${kill}`)
+      const { client: watcher } = await RawClient.connect(server.port, `watcher${life}`)
       watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'load/#', qos: 0 }] })
       await watcher.next('suback')
-      // What has become due while the process was down is published before it serves: there may be less left to see.
-      for (let count = 0; count < KILL_AFTER && Date.now() - sentMs < (DELAY_SECONDS + SPREAD_SECONDS - 1) * 1000; count++) {
-        const message = await watcher.next('publish')
-        assert.ok(Date.now() - sentMs >= delayOf(sequenceOf(message)) * 1000, `${message.payload} came early`)
-        seen++
+      // However long the start has taken, these are still to come due.
+      sentMs.push(Date.now())
+      await publishOfLife(server.port, qos, life)
+      for (let count = 0; count < KILL_AFTER; count++) {
+        const at = sequenceOf(await watcher.next('publish'))
+        const waitedMs = Date.now() - (sentMs[Math.floor(at / MESSAGES_EACH_LIFE)] as number)
+        assert.ok(waitedMs >= delayOf(at) * 1000, `message ${at} came after ${waitedMs} ms`)
       }
       await server.kill()
     }
-    assert.ok(seen > 0, 'the process was killed while messages were being published')
     server = await ServerProcess.start({ directory, context })
     const received = await readAll(server.port, 'reader', distinctReached(MESSAGES))
     assert.deepEqual(
@@ -85,6 +89,6 @@ test('a stop keeps what waits; what has become due meanwhile is published at the
   server = await ServerProcess.start({ directory, context })
   const received = await readAll(server.port, 'reader', distinctReached(1))
   assert.deepEqual(received.map(sequenceOf), [0])
-  const metrics = await (await fetch(`http://127.0.0.1:${server.httpPort}/metrics`)).text()
-  assert.match(metrics, /^robustmq_delayed_messages 1$/m)
+  // A message is counted until its publication is noted.
+  await eventually(async () => assert.equal(await metric(server, 'robustmq_delayed_messages'), 1))
 })

@@ -15,7 +15,7 @@ test('nodes are restarted one after the other under load: clients are sent to th
   for (const node of cluster.nodes) {
     const other = cluster.process((node % 3) + 1)
     await publisher.connect(other.port)
-    const { client } = await RawClient.connect(cluster.process(node).port, 'guest', { protocolVersion: 5 })
+    const { client } = await RawClient.connectPatiently(cluster.process(node).port, 'guest', { protocolVersion: 5 })
     const stopped = cluster.process(node).stop()
     const { reasonCode, properties } = await client.next('disconnect')
     assert.equal(reasonCode, 0x9c)

@@ -14,7 +14,7 @@ const PACKET_TOO_LARGE = 0x95
 const MIB = 1024 * 1024
 
 async function serve(context: TestContext, ...settings: readonly string[]): Promise<{ server: ServerProcess; bystander: Bystander }> {
-  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
+  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, config: '', context })
   return { server, bystander: await Bystander.start(server.port) }
 }
 
@@ -67,7 +67,9 @@ test('max_packet_size a packet over the limit is refused from its header alone, 
   // One byte over the limit, of which nothing but the header is ever sent.
   for (const { client } of clients) client.sendBytes(publishHeader(64 * 1024 - 3))
   for (const { client } of clients) assert.equal(reasonOf(await client.untilClosed()), PACKET_TOO_LARGE)
-  assert.ok(residentKiB(server).peak - before < 64 * 1024)
+  const grownMiB = (residentKiB(server).peak - before) / 1024
+  context.diagnostic(`resident memory grew by ${grownMiB.toFixed(0)} MiB`)
+  assert.ok(grownMiB < 64)
 
   const { client: allowed } = await RawClient.connect(server.port, 'allowed', V5)
   allowed.sendBytes(Buffer.concat([publishHeader(64 * 1024 - 4), Buffer.alloc(64 * 1024 - 4 - 4)]))
@@ -85,7 +87,9 @@ test('max_packet_size a CONNECT that announces 256 MiB is not waited for', async
 })
 
 test('connect_timeout ends a connection that says nothing, and one that says CONNECT a byte at a time', async (context) => {
-  const { server, bystander } = await serve(context, 'mqtt.connect_timeout=1s')
+  const { server, bystander } = await serve(context)
+  // Only now: on a busy machine it may take longer to let the bystanders in.
+  await server.reload('mqtt.connect_timeout = "1s"')
   const silent = await RawClient.open(server.port)
   const dripping = await RawClient.open(server.port)
   let dripped = 0

@@ -17,8 +17,8 @@ const reached = (server: ServerProcess, limit: string): Promise<number> => metri
 
 test('a client that publishes faster than mqtt.max_message_rate is slowed down: it loses nothing, its keep alive does not end it, and others are not concerned', async (context) => {
   const server = await serve(context, 'mqtt.max_message_rate=20')
-  const { client } = await RawClient.connect(server.port, 'fast', { keepalive: 1 })
   const { client: other } = await RawClient.connect(server.port, 'other')
+  const { client } = await RawClient.connect(server.port, 'fast', { keepalive: 1 })
   const startMs = performance.now()
   client.sendBytes(Buffer.concat(Array.from({ length: 80 }, (_, at) => publishOf('a', at + 1))))
   for (let count = 0; count < 80; count++) await client.next('puback')
@@ -111,7 +111,8 @@ test('while the disk is nearly full publishers wait and consumers go on; when th
 })
 
 test('a client that takes nothing of what waits for it is disconnected; a session that is kept loses nothing', async (context) => {
-  const server = await serve(context, 'mqtt.write_stall_timeout=1s')
+  const config = 'mqtt.write_stall_timeout = "1s"'
+  const server = await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
   const { client: deaf } = await RawClient.connect(server.port, 'deaf', { clean: false })
   deaf.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a', qos: 1 }] })
   await deaf.next('suback')
@@ -125,6 +126,8 @@ test('a client that takes nothing of what waits for it is disconnected; a sessio
   await server.untilWritten('the client takes nothing')
   assert.equal(await metric(server, 'robustmq_disconnects_total{cause="stalled"}'), 1)
   deaf.destroy()
+  // On a busy machine a client that reads may stand still for a second, too.
+  await server.reload('')
   const { client: back, connack } = await RawClient.connect(server.port, 'deaf', { clean: false })
   assert.equal(connack.sessionPresent, true)
   const got = new Set<number>()
@@ -136,17 +139,21 @@ test('a client that takes nothing of what waits for it is disconnected; a sessio
 })
 
 test('a client id that connects too often is banned for a time with 0x8A, 5 in 3.x; others are not', async (context) => {
-  const flapping = ['enable=true', 'max_connects=2', 'window=1m', 'ban_time=1s'].map((setting) => `security.flapping.${setting}`)
-  const server = await serve(context, ...flapping)
+  const banningFor = (time: string): string => `[security.flapping]\nenable = true\nmax_connects = 2\nwindow = "1m"\nban_time = "${time}"`
+  const server = await ServerProcess.start({ directory: temporaryDirectory(context), config: banningFor('1s'), context })
   const connect = async (clientId: string, protocolVersion: 4 | 5): Promise<number | undefined> => {
     const { client, connack } = await RawClient.connect(server.port, clientId, { protocolVersion })
     client.destroy()
     return protocolVersion === 5 ? connack.reasonCode : connack.returnCode
   }
+  assert.deepEqual([await connect('e', 5), await connect('e', 5), await connect('e', 5)], [0, 0, 0x8a])
+  await untilMetric(server, 'robustmq_banned_clients', (count) => count === 0)
+  assert.equal(await connect('e', 5), 0)
+
+  // What holds during a ban is asked of one that outlasts the test.
+  await server.reload(banningFor('1h'))
   assert.deepEqual([await connect('c', 5), await connect('c', 4)], [0, 0])
   assert.deepEqual([await connect('c', 5), await connect('c', 4), await connect('d', 5)], [0x8a, 5, 0])
   assert.equal(await metric(server, 'robustmq_banned_clients'), 1)
-  await untilMetric(server, 'robustmq_banned_clients', (count) => count === 0)
-  assert.equal(await connect('c', 5), 0)
-  assert.equal(await reached(server, 'flapping'), 2)
+  assert.equal(await reached(server, 'flapping'), 3)
 })

@@ -41,6 +41,7 @@ test('mqtt.write_queue_total clients that never read share it, and one that read
     assert.equal((await reader.next('publish')).payload.length, PAYLOAD_BYTES)
   }
   const queuedBytes = await metric(server, 'robustmq_write_queue_bytes')
+  context.diagnostic(`${queuedBytes} of ${totalBytes} bytes wait`)
   assert.ok(queuedBytes > totalBytes / 2 && queuedBytes < totalBytes + MIB, `${queuedBytes} bytes wait`)
   assert.ok((await metric(server, 'robustmq_messages_dropped_total{reason="queue_full"}')) > 0)
   for (const client of deaf) client.destroy()
@@ -57,7 +58,7 @@ test('limits.memory_high publishers go on when the clients that filled the memor
   for (const client of deaf) client.destroy()
   await untilMetric(server, 'robustmq_memory_alarm', (raised) => raised === 0)
   assert.deepEqual(await publisher.drain(), [])
-  assert.match(server.stderr, /there is memory again: publishers go on/)
+  await server.untilWritten('there is memory again: publishers go on')
 })
 
 test('subscriptions and clients are refused before the heap is full, and taken again when others have left', async (context) => {
@@ -76,8 +77,9 @@ test('subscriptions and clients are refused before the heap is full, and taken a
   const quotaExceeded = 0x97
   let from = 0
   while (!(await subscribeMore(greedy, from)).includes(quotaExceeded)) from += count
+  context.diagnostic(`${from} subscriptions were taken`)
   assert.ok(from > 5_000, `${from} subscriptions`)
-  assert.match(server.stderr, /a subscription is refused: the heap has no room for it/)
+  await server.untilWritten('a subscription is refused: the heap has no room for it')
   assert.deepEqual(await greedy.drain(), [], 'it stays connected')
   await greedy.disconnect()
   for (;;) {

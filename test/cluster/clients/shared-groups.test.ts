@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IPublishPacket } from 'mqtt-packet'
+import { eventually } from '../eventually.ts'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -36,6 +37,16 @@ async function publish(port: number, from: number, count: number, qos: 1 | 2): P
 const messagesOf = async (client: RawClient): Promise<readonly IPublishPacket[]> =>
   (await client.drain()).filter((packet): packet is IPublishPacket => packet.cmd === 'publish')
 
+/** The same for each client, once they have so many together: a message may be sent after its publisher has its answer. */
+async function dealtTo(clients: readonly RawClient[], count: number): Promise<readonly (readonly IPublishPacket[])[]> {
+  const dealt = clients.map((): IPublishPacket[] => [])
+  await eventually(async () => {
+    for (const [at, client] of clients.entries()) dealt[at]?.push(...(await messagesOf(client)))
+    assert.ok(dealt.flat().length >= count, `${dealt.flat().length} of ${count} messages have come`)
+  })
+  return dealt
+}
+
 const payloadsOf = (messages: readonly IPublishPacket[]): readonly string[] => messages.map(({ payload }) => payload.toString())
 
 /** Takes everything that comes, until a number of different messages is there. */
@@ -56,7 +67,7 @@ test('Q17 kill -9: what was with a lost member, and what nobody had yet, goes to
   const keeper = await work(first.port, 'keeper', LASTING, 1)
   const passing = await work(first.port, 'passing', PASSING, 1)
   const sent = await publish(first.port, 0, 20, 1)
-  assert.equal(new Set([...payloadsOf(await messagesOf(keeper)), ...payloadsOf(await messagesOf(passing))]).size, sent.length)
+  assert.equal(new Set(payloadsOf((await dealtTo([keeper, passing], sent.length)).flat())).size, sent.length)
   keeper.destroy()
   await first.kill()
 
@@ -78,7 +89,7 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   const b = await work(first.port, 'b', LASTING, 2)
   const passing = await work(first.port, 'passing', PASSING, 2)
   await publish(first.port, 0, 12, 2)
-  const [ofA, ofB, ofPassing] = [await messagesOf(a), await messagesOf(b), await messagesOf(passing)]
+  const [ofA = [], ofB = [], ofPassing = []] = await dealtTo([a, b, passing], 12)
   assert.deepEqual([ofA.length, ofB.length, ofPassing.length], [4, 4, 4])
   // One is completed: it must not come again, to anybody.
   const done = ofA[0] as IPublishPacket
@@ -93,7 +104,8 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   const other = await RawClient.connect(second.port, 'b', LASTING)
   const marker = await publish(second.port, 100, 2, 2)
   // A PUBREL of what was completed may be sent again, if the completion was not saved; the message itself may not.
-  const seen = { a: payloadsOf(await messagesOf(again.client)), b: payloadsOf(await messagesOf(other.client)) }
+  const [toA = [], toB = []] = await dealtTo([again.client, other.client], ofA.length - 1 + ofB.length + marker.length)
+  const seen = { a: payloadsOf(toA), b: payloadsOf(toB) }
   assert.deepEqual(
     seen.a.filter((payload) => !marker.includes(payload)),
     payloadsOf(ofA.slice(1)),
@@ -110,7 +122,7 @@ test('mqtt.shared_persistent: a group without lasting sessions keeps its place o
   const first = await ServerProcess.start({ directory, settings, context })
   const worker = await work(first.port, 'worker', PASSING, 1)
   const sent = await publish(first.port, 0, 3, 1)
-  assert.equal((await messagesOf(worker)).length, 3)
+  assert.equal((await dealtTo([worker], 3)).flat().length, 3)
   worker.destroy()
   const missed = await publish(first.port, 3, 3, 1)
   await first.kill()

@@ -12,6 +12,7 @@ import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
 import { generate, type IDisconnectPacket, parser } from 'mqtt-packet'
 import { WebSocket } from 'ws'
 import { Authority, readPair, replacePair, withoutOpenssl } from '../certificates.ts'
+import { untilMetric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -120,6 +121,7 @@ describe('WebSocket', () => {
     const { client } = await RawClient.connect(server.port, 'elsewhere')
     client.destroy()
     await first.endAsync()
+    await untilMetric(server, 'robustmq_connections', (count) => count === 0)
     await connect(context, `ws://127.0.0.1:${few}/mqtt`)
   })
 })

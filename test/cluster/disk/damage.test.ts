@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { IPublishPacket } from 'mqtt-packet'
 import {
   copyData,
@@ -24,6 +25,7 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 /** The same damages in every run, half of those that there are: each takes the start of a node. DAMAGE_SEED=n tries others. */
 const SEED = Number(process.env['DAMAGE_SEED'] ?? 1)
+const REACTION_MS_MAX = 30_000
 const RETAINED_COUNT = 50
 /** Retained messages come in the order of their topics, so when this one has come, nothing more can come before it. */
 const RETAINED_END = 'kept/end'
@@ -93,23 +95,24 @@ async function judge(context: TestContext, directory: string, { settings, publis
     const words = (error as Error).message.split('\n')[0] ?? ''
     if (error instanceof assert.AssertionError) return { kind: 'WRONG', words }
     // The connection was closed. That is an answer only if the process has ended for it, or says for whom it does not serve: a client would come back for ever.
-    const { client } = await RawClient.connect(server.port, 'knocking').catch(() => ({ client: undefined }))
-    client?.destroy()
-    if (client !== undefined && (await quarantines(server))) return { kind: 'quarantined', words: '' }
-    if (client !== undefined) return { kind: 'WRONG', words: `goes on without serving: ${words}; ${lastLine(server)}` }
+    const reaction = await reactionOf(server)
+    if (reaction === 'quarantines') return { kind: 'quarantined', words: '' }
+    if (reaction === 'none') return { kind: 'WRONG', words: `goes on without serving: ${words}; ${lastLine(server)}` }
     return judgeEnd(server, 'ended', await server.exited)
   } finally {
     await server.kill()
   }
 }
 
-/** Whether it tells of damaged records while it is ready. They are looked for when a reader has met them. */
-async function quarantines(server: ServerProcess): Promise<boolean> {
-  for (let asked = 0; asked < 500; asked++) {
+/** Whether it ends, or tells of damaged records while it is ready. They are looked for when a reader has met them. */
+async function reactionOf(server: ServerProcess): Promise<'ends' | 'quarantines' | 'none'> {
+  const ended = server.exited.then(() => true)
+  for (const endMs = performance.now() + REACTION_MS_MAX; performance.now() < endMs; ) {
     const { status, text } = await fetchText(server, '/health/ready').catch(() => ({ status: 0, text: '' }))
-    if (status === 200 && text.includes('are damaged and not served')) return true
+    if (status === 200 && text.includes('are damaged and not served')) return 'quarantines'
+    if (await Promise.race([ended, pause(20, false)])) return 'ends'
   }
-  return false
+  return 'none'
 }
 
 const lastLine = ({ stderr }: ServerProcess): string => stderr.trimEnd().split('\n').at(-1) ?? ''

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { fetchText } from '../process-figures.ts'
 import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
@@ -73,7 +74,7 @@ for (const [ending, count] of [
     assert.ok((await restoredFor('reader')) > 0)
     const isMended = ([path, bytes]: readonly [string, Buffer]): boolean => readFileSync(path).subarray(0, bytes.length).equals(bytes)
     // An entry that was written anew in another place, as after a change of the leader, stays damaged where nobody reads it.
-    assert.ok([...files].filter(isMended).length >= files.size - 1)
+    await eventually(() => assert.ok([...files].filter(isMended).length >= files.size - 1))
     assert.equal(await cluster.process(DAMAGED).stop(), 0)
     assert.equal(await restoredFor('later'), 0)
     for (const node of cluster.nodes) assert.equal(await cluster.process(node).stop(), 0)

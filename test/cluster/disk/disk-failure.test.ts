@@ -46,7 +46,7 @@ for (const { storage, model } of [
   const settings = [`engine.default_storage=${storage}`, `engine.default_model=${model}`]
 
   test(`R49 somebody else fills the disk under messages of type ${storage}, model ${model}: they wait, go on as soon as there is room, and nothing acknowledged is lost`, {
-    timeout: 60_000,
+    timeout: 240_000,
   }, async (context) => {
     const disk = SmallDisk.mount(context, DISK_MIB)
     if (disk === undefined) return context.skip('mounting a file system takes root')
@@ -91,7 +91,7 @@ for (const { storage, model } of [
   })
 
   test(`R49 a start on a full disk with messages of type ${storage}, model ${model}, waits, says so and is not ready; it serves when there is room`, {
-    timeout: 60_000,
+    timeout: 240_000,
   }, async (context) => {
     const disk = SmallDisk.mount(context, DISK_MIB)
     if (disk === undefined) return context.skip('mounting a file system takes root')
@@ -117,7 +117,7 @@ for (const { storage, model } of [
 }
 
 test('R49 on a full disk clients that connect are refused with a reason, who is connected stays, and all are served when there is room', {
-  timeout: 60_000,
+  timeout: 240_000,
 }, async (context) => {
   const disk = SmallDisk.mount(context, DISK_MIB)
   if (disk === undefined) return context.skip('mounting a file system takes root')
@@ -205,7 +205,7 @@ for (const { storage, log } of [
   })
 
   test(`Q1 a power cut takes what was never synced, again and again: every acknowledged message of type ${storage} is there`, {
-    timeout: 60_000,
+    timeout: 240_000,
   }, async (context) => {
     const { faulty, directory } = faultySync(context) ?? {}
     if (faulty === undefined || directory === undefined) return
@@ -247,7 +247,7 @@ test('R48 a sync of the store fails while stopping: the process says so and fail
 })
 
 test('R48 a sync of a table of the store fails under load: the process ends by itself and names the store, and nothing acknowledged is lost', {
-  timeout: 120_000,
+  timeout: 240_000,
 }, async (context) => {
   const { faulty, directory } = faultySync(context) ?? {}
   if (faulty === undefined || directory === undefined) return

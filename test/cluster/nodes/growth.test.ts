@@ -99,7 +99,7 @@ test('a fourth node serves clients without a vote; when it is removed, it sends 
   assert.match(joiner.stderr, /node 4 was removed from the cluster/)
 
   writer.send({ cmd: 'publish', topic: 'news', payload: 'after', qos: 1, messageId: 2, dup: false, retain: false })
-  const { client: moved, connack } = await RawClient.connect(portOf(3), 'guest', LASTING)
+  const { client: moved, connack } = await RawClient.connectPatiently(portOf(3), 'guest', LASTING)
   assert.equal(connack.sessionPresent, true)
   assert.equal(((await moved.next('publish')) as IPublishPacket).payload.toString(), 'after')
   await publisher.finish(portOf(2))

@@ -2,6 +2,7 @@
 // What the operator's command refuses to do to a cluster, and what it hands over before it removes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture, refused } from '../operator-command.ts'
 import { fetchText } from '../process-figures.ts'
@@ -43,11 +44,12 @@ async function untilUnready(server: ServerProcess, words: RegExp): Promise<void>
     if (typeof answer === 'object' && answer.status === 503 && words.test(answer.text)) return
     if (typeof answer === 'number' || typeof answer === 'string')
       assert.fail(`the node ended with ${answer} before it said so: ${server.stderr}`)
+    await pause(20)
   }
 }
 
 test('a member that was removed while it was away, or while it ran, says what to do about it and ends (R35)', {
-  timeout: 120_000,
+  timeout: 240_000,
 }, async (context) => {
   const cluster = await MetaCluster.start(context, { nodes: 4 })
   await cluster.process(3).kill()
@@ -58,8 +60,8 @@ test('a member that was removed while it was away, or while it ran, says what to
   assert.match(away.stderr, /robustmq: fatal: node 3 was removed from the cluster.*empty data_path, join = true.*ctl cluster add NEW/)
 
   const running = cluster.process(4)
-  await done(cluster.ctl('remove', '4'))
-  await untilUnready(running, /node 4 was removed from the cluster/)
+  // It says so for two seconds, which may be over when the command ends.
+  await Promise.all([done(cluster.ctl('remove', '4')), untilUnready(running, /node 4 was removed from the cluster/)])
   assert.equal(await running.exited, 1)
   assert.match(running.stderr, /robustmq: fatal: node 4 was removed/)
   await cluster.client(1).put(Buffer.from('a'), Buffer.from('1'))

@@ -2,7 +2,9 @@
 // Three real processes, real RocksDB and real sockets: what is acknowledged stays, reads see it, and writes go on without one of three.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { KvClient } from '#contract/client/kv-client'
+import { eventually } from '../eventually.ts'
 import { MetaCluster, Registers } from '../meta-cluster.ts'
 import { ServerProcess } from '../server-process.ts'
 import { TcpGate } from '../tcp-gate.ts'
@@ -79,11 +81,11 @@ test('all nodes killed at once: nothing that was acknowledged is lost', async (c
         await client.put(Buffer.from(`key ${count}`), Buffer.from(String(count)), { deadlineMs: 1000 })
         acknowledged.push(`key ${count}`)
       } catch {
-        return
+        // Not acknowledged: the nodes are killed, or were slow.
       }
     }
   })()
-  while (acknowledged.length < 200) await new Promise((resolve) => setImmediate(resolve))
+  while (acknowledged.length < 200) await pause(5)
   await Promise.all(cluster.nodes.map((node) => cluster.process(node).kill()))
   killed = true
   await writing
@@ -130,16 +132,19 @@ test('the admin API of each member says how it stands in every group', async (co
   const cluster = await MetaCluster.start(context, { settings: [`admin.password=${password}`] })
   for (const node of cluster.nodes) {
     const settings = [`http_port=${cluster.process(node).httpPort}`, `admin.password=${password}`].flatMap((setting) => ['--set', setting])
-    const command = await ServerProcess.run(['ctl', 'node', '--output', 'json', ...settings])
-    assert.equal(await command.exited, 0, command.stderr)
-    const { nodeId, raftGroups } = JSON.parse(command.stdout) as { readonly nodeId: number; readonly raftGroups: readonly MemberOf[] }
-    assert.equal(nodeId, node)
-    assert.deepEqual([...new Set(raftGroups.map(({ kind }) => kind))], ['metadata', 'offset', 'data'])
-    for (const { role, leader, voters, term } of raftGroups) {
-      assert.deepEqual(voters, [1, 2, 3])
-      assert.ok(term > 0)
-      assert.equal(role, leader === node ? 'leader' : 'follower')
-    }
+    // On a busy machine a group may just be electing its leader.
+    await eventually(async () => {
+      const command = await ServerProcess.run(['ctl', 'node', '--output', 'json', ...settings])
+      assert.equal(await command.exited, 0, command.stderr)
+      const { nodeId, raftGroups } = JSON.parse(command.stdout) as { readonly nodeId: number; readonly raftGroups: readonly MemberOf[] }
+      assert.equal(nodeId, node)
+      assert.deepEqual([...new Set(raftGroups.map(({ kind }) => kind))], ['metadata', 'offset', 'data'])
+      for (const { role, leader, voters, term } of raftGroups) {
+        assert.deepEqual(voters, [1, 2, 3])
+        assert.ok(term > 0)
+        assert.equal(role, leader === node ? 'leader' : 'follower')
+      }
+    })
   }
 })
 

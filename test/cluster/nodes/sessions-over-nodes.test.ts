@@ -66,8 +66,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   process.kill(third.pid, 'SIGCONT')
   await until(() => sleeper.closed, 'a node that was taken for dead closes its connections')
   // It takes clients again as soon as it has begun another life.
-  let again = await RawClient.connect(third.port, 'of the paused node', LASTING)
-  while (again.connack.reasonCode === 0x88) again = await RawClient.connect(third.port, 'of the paused node', LASTING)
+  const again = await RawClient.connectPatiently(third.port, 'of the paused node', LASTING)
   assert.deepEqual([again.connack.reasonCode, again.connack.sessionPresent], [0, true])
 
   await RawClient.connect(third.port, 'of the killed node', withWill('will/killed'))
@@ -76,7 +75,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   publisher.send({ cmd: 'publish', topic: '$delayed/3/later', payload: 'x', qos: 1, dup: false, retain: false, messageId: 1 })
   await publisher.next('puback')
   await third.kill()
-  const moved = await RawClient.connect(second.port, 'away in time', LASTING)
+  const moved = await RawClient.connectPatiently(second.port, 'away in time', LASTING)
   assert.equal(moved.connack.sessionPresent, true)
   await until(() => seen.has('will/killed') && seen.has('later'), 'what the killed node owed is published by the others')
   await pause(1_000)

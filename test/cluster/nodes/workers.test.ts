@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
+import { eventually } from '../eventually.ts'
 import { fetchText, metric } from '../process-figures.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
@@ -48,8 +49,11 @@ const closedOf = (publishers: readonly Publisher[], count: number): Promise<read
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-const connectionsOf = (server: ServerProcess): Promise<readonly number[]> =>
-  Promise.all(WORKERS.map((worker) => metric(server, `robustmq_connections{worker="${worker}"}`)))
+/** A worker that takes more than a second to answer is left out. */
+const connectionsOf = async (server: ServerProcess): Promise<readonly number[]> =>
+  [...(await fetchText(server, '/metrics')).text.matchAll(/^robustmq_connections\{worker="\d+"\} (\d+)$/gm)].map(([, count]) =>
+    Number(count),
+  )
 
 for (const qos of [1, 2] as const) {
   test(`a worker is killed under load at QoS ${qos}: its clients connect anew, and nothing acknowledged is lost or made up`, {
@@ -59,7 +63,7 @@ for (const qos of [1, 2] as const) {
     await subscribeAndLeave(server.port, 'reader', qos)
     const publishers = [1, 2, 3, 4].map((at) => new Publisher(`p${at}`, { qos, window: 50 }))
     for (const publisher of publishers) await publisher.connect(server.port)
-    assert.deepEqual(await connectionsOf(server), [2, 2])
+    await eventually(async () => assert.deepEqual(await connectionsOf(server), [2, 2]))
     await Promise.all(publishers.map((publisher) => publisher.untilAcknowledged(STEP)))
     const cutOff = closedOf(publishers, 2)
     process.kill(workersOf(server)[0] as number, 'SIGKILL')
@@ -114,8 +118,10 @@ test('the node answers for its workers', async (context) => {
   for (const name of ['a', 'b']) await RawClient.connect(server.port, name)
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ username: 'admin', password }) }
   const { token } = (await (await fetch(`http://127.0.0.1:${server.httpPort}/api/v1/login`, post)).json()) as { readonly token: string }
-  const answer = await fetch(`http://127.0.0.1:${server.httpPort}/api/v1/clients`, { headers: { authorization: `Bearer ${token}` } })
-  const { data } = (await answer.json()) as { readonly data: readonly { readonly clientId: string }[] }
-  assert.deepEqual(data.map(({ clientId }) => clientId).sort(), ['a', 'b'])
+  await eventually(async () => {
+    const answer = await fetch(`http://127.0.0.1:${server.httpPort}/api/v1/clients`, { headers: { authorization: `Bearer ${token}` } })
+    const { data } = (await answer.json()) as { readonly data: readonly { readonly clientId: string }[] }
+    assert.deepEqual(data.map(({ clientId }) => clientId).sort(), ['a', 'b'])
+  })
   assert.equal((await fetchText(server, '/health/ready')).status, 200)
 })

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { connectAsync, type MqttClient } from 'mqtt'
+import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { ServerProcess } from '../server-process.ts'
 
@@ -117,6 +118,10 @@ it('lists clients, sessions and subscriptions of all nodes at any, once each and
   const gone = await connect(2, 'list-away', true)
   await gone.subscribeAsync('away/#', { qos: 1 })
   await gone.endAsync()
+  await until(
+    () => call(2, '/clients/list-away'),
+    ({ status }) => status === 404,
+  )
   const all = async (path: string) => {
     const found: (readonly [string, number | undefined])[] = []
     for (let next: string | undefined = ''; next !== undefined; ) {
@@ -131,13 +136,13 @@ it('lists clients, sessions and subscriptions of all nodes at any, once each and
   for (const node of NODES) assert.equal((await until(() => get<Page<Entry>>(node, '/clients'), isWhole)).meta.total, 7)
   const twice = wanted.flatMap((entry) => [entry, entry])
   const away = ['list-away', undefined] as const
-  assert.deepEqual(await all('/subscriptions'), [...twice, away])
-  assert.deepEqual(
-    await all('/sessions'),
-    [...wanted, away].toSorted(([a], [b]) => (a < b ? -1 : 1)),
-  )
-  const { clients: connected, sessions } = await get<{ readonly clients: number; readonly sessions: number }>(1, '/stats')
-  assert.deepEqual([connected, sessions], [7, 8])
+  await eventually(async () => assert.deepEqual(await all('/subscriptions'), [...twice, away]))
+  const sorted = [...wanted, away].toSorted(([a], [b]) => (a < b ? -1 : 1))
+  await eventually(async () => assert.deepEqual(await all('/sessions'), sorted))
+  await eventually(async () => {
+    const { clients: connected, sessions } = await get<{ readonly clients: number; readonly sessions: number }>(1, '/stats')
+    assert.deepEqual([connected, sessions], [7, 8])
+  })
 })
 
 it('a client is found, disconnected and its session ended at any node; its events are told at any node', async () => {
@@ -154,22 +159,22 @@ it('a client is found, disconnected and its session ended at any node; its event
   await connect(1, 'before')
   const client = await connect(2, 'kicked', true)
   await client.subscribeAsync('kicked/#', { qos: 1 })
-  assert.equal((await get<Entry>(1, '/clients/kicked')).node, 2)
+  await eventually(async () => assert.equal((await get<Entry>(1, '/clients/kicked')).node, 2))
   const closed = new Promise((resolve) => client.once('close', () => resolve(undefined)))
   await change(3, '/clients/kicked', 'DELETE')
   await closed
-  assert.equal((await call(1, '/clients/kicked')).status, 404)
+  await eventually(async () => assert.equal((await call(1, '/clients/kicked')).status, 404))
   await isTold('client_disconnected')
   assert.match(told, /"node":2/)
   stopped.abort()
   await change(1, '/publish', 'POST', { topic: 'kicked/1', payload: 'x', qos: 1 })
   const session = () => get<{ readonly waiting: { readonly messages: number } }>(3, '/sessions/kicked')
-  await until(session, ({ waiting }) => waiting.messages === 1)
+  await eventually(async () => assert.equal((await session()).waiting.messages, 1))
   const second = await connect(1, 'kicked', true)
   const ended = new Promise((resolve) => second.once('close', () => resolve(undefined)))
   await change(3, '/sessions/kicked', 'DELETE')
   await ended
-  for (const node of NODES) assert.equal((await call(node, '/sessions/kicked')).status, 404)
+  for (const node of NODES) await eventually(async () => assert.equal((await call(node, '/sessions/kicked')).status, 404))
 })
 
 it('messages, topics, retained messages and shared groups are listed once, whichever node is asked', async () => {
@@ -184,11 +189,11 @@ it('messages, topics, retained messages and shared groups are listed once, which
         ({ data }) => data.length === 1,
       )
   }
+  const [small, large] = [await connect(1, 'rate-1'), await connect(2, 'rate-2')]
   let isMeasured = false
   const measured = get<Page<{ readonly bytes: { readonly received: number } }>>(3, '/topic-metrics?topic=rate&seconds=2').finally(() => {
     isMeasured = true
   })
-  const [small, large] = [await connect(1, 'rate-1'), await connect(2, 'rate-2')]
   while (!isMeasured) {
     await small.publishAsync('rate', 'x', { qos: 1 })
     await large.publishAsync('rate', 'x'.repeat(10_000), { qos: 1 })
@@ -241,15 +246,17 @@ it('a node that is killed is named in the answers, in a header and by the comman
   const { data, meta } = (await response.json()) as Page<Entry>
   assert.deepEqual(meta.missingNodes, [2])
   assert.ok(data.some(({ clientId }) => clientId === 'left') && data.every(({ node }) => node !== 2))
-  const { data: nodes } = await get<Page<{ readonly nodeId: number; readonly answers: boolean; readonly ready?: boolean }>>(3, '/nodes')
-  assert.deepEqual(
-    nodes.map(({ nodeId, answers }) => [nodeId, answers]),
-    [
-      [1, true],
-      [2, false],
-      [3, true],
-    ],
-  )
+  await eventually(async () => {
+    const { data: nodes } = await get<Page<{ readonly nodeId: number; readonly answers: boolean; readonly ready?: boolean }>>(3, '/nodes')
+    assert.deepEqual(
+      nodes.map(({ nodeId, answers }) => [nodeId, answers]),
+      [
+        [1, true],
+        [2, false],
+        [3, true],
+      ],
+    )
+  })
   const run = await ServerProcess.run(
     ['ctl', 'clients', '--url', `127.0.0.1:${cluster.process(1).httpPort}`, '--client-id', 'l'],
     undefined,

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import pg from 'pg'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, untilCarried } from '../console-browser.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
 
@@ -39,7 +39,7 @@ test('an address is enough to get rows into PostgreSQL, and a wrong one is told 
   const publisher = await connectAsync(`mqtt://127.0.0.1:${server.port}`)
   context.after(() => publisher.endAsync(true))
   await publisher.publishAsync('plant/7', '{"temp": 21.5}')
-  await row.getByRole('cell', { name: '1', exact: true }).waitFor()
+  await untilCarried(row, 1)
   const client = new pg.Client(urlWith(PASSWORD))
   await client.connect()
   const { rows } = await client.query("select topic, payload::json->>'temp' as temp from mqtt_messages")

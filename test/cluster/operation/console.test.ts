@@ -8,7 +8,8 @@ import { after, before, describe, it, type TestContext } from 'node:test'
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
 import type { Browser, Page } from 'playwright-core'
 import { ConnectorApi } from '../connector-api.ts'
-import { logIn as fillLogin, launchChromium, openPage } from '../console-browser.ts'
+import { logIn as fillLogin, launchChromium, openPage, untilCarried } from '../console-browser.ts'
+import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -184,13 +185,15 @@ describe('the pages of the admin port', () => {
       await page.getByRole('navigation', { name: 'Sections' }).getByRole('link', { name: section, exact: true }).click()
       await page.getByRole('main').getByText(text).first().waitFor()
     }
-    assert.equal(await page.getByRole('list', { name: 'Nodes' }).getByText('Ready').count(), 3)
+    await eventually(async () => assert.equal(await page.getByRole('list', { name: 'Nodes' }).getByText('Ready').count(), 3))
 
     await page.getByRole('link', { name: 'Events', exact: true }).click()
     await page.getByText('Follows').waitFor()
-    const late = client(context, 'comes-late', 3)
-    await page.getByRole('link', { name: 'comes-late' }).first().waitFor()
-    await (await late).publishAsync('x', 'y')
+    // Other nodes tell their events from a moment later on.
+    await eventually(async () => {
+      await (await client(context, 'comes-late', 3)).endAsync()
+      assert.ok(await page.getByRole('link', { name: 'comes-late' }).first().isVisible())
+    })
   })
 
   it('makes a connector, shows what a message would become, and what it has carried', async (context) => {
@@ -214,7 +217,7 @@ describe('the pages of the admin port', () => {
     await row.getByText('running').waitFor()
     const writer = await client(context, 'writer', 2)
     await writer.publishAsync('notes/a', 'kept', { qos: 1 })
-    await row.getByRole('cell', { name: '1', exact: true }).waitFor()
+    await untilCarried(row, 1)
     await row.getByRole('button', { name: 'Delete' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
     await page.getByText('no connector carries them').waitFor()
@@ -286,6 +289,10 @@ describe('the pages of the admin port', () => {
     await page.getByRole('button', { name: 'Set', exact: true }).click()
     await page.getByText('Rule no-secrets is in force').waitFor()
 
+    // Another node has the user and the rule a moment later.
+    const other = await ConnectorApi.login(cluster.process(2).httpPort, PASSWORD)
+    await eventually(async () => assert.match(JSON.stringify(await other.ask('GET', '/users')), /meter-7/))
+    await eventually(async () => assert.match(JSON.stringify(await other.ask('GET', '/rules')), /no-secrets/))
     const meter = await client(context, 'meter', 2, { username: 'meter-7', password: PASSWORD })
     await assert.rejects(meter.subscribeAsync('secret/a', { qos: 1 }))
     await meter.subscribeAsync('open/a', { qos: 1 })

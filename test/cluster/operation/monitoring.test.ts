@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connectAsync, type IPublishPacket, type MqttClient } from 'mqtt'
 import { parse } from 'yaml'
+import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
 const PASSWORD = 'password-of-the-operator'
@@ -188,9 +189,12 @@ it('missing copies raise an alarm that every node lists, which is a warning, and
   })
   assert.equal(raised.name, 'replicas')
   await until(() => told.find(({ alarm, state, node }) => alarm === 'replicas' && state === 'raised' && node === 2))
-  const { warnings } = (await (await fetch(`${httpOf(2)}/health/ready`)).json()) as { readonly warnings: readonly string[] }
-  assert.ok(
-    warnings.some((warning) => warning.startsWith('alarms: node 3 does not answer')),
-    String(warnings),
-  )
+  // While the groups that node 3 led elect others, the alarm begins with them.
+  await eventually(async () => {
+    const { warnings = [] } = (await (await fetch(`${httpOf(2)}/health/ready`)).json()) as { readonly warnings?: readonly string[] }
+    assert.ok(
+      warnings.some((warning) => warning.startsWith('alarms: node 3 does not answer')),
+      String(warnings),
+    )
+  })
 })

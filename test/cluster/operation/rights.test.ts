@@ -6,6 +6,7 @@ import { Client } from '../../conformance/harness/client.ts'
 import { propertyOf } from '../../conformance/harness/decode.ts'
 import { type ConnectFields, encodeAuth, encodeConnect, type Properties } from '../../conformance/harness/wire.ts'
 import { ScramClient } from '../../suite/scram-client.ts'
+import { eventually } from '../eventually.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const PERSISTENT: ConnectFields = { cleanStart: false, properties: [['sessionExpiry', 600]] }
@@ -218,7 +219,7 @@ suite('whose session it is', () => {
     const back = await open(server, 'meter', as('ann', PERSISTENT))
     assert.equal((await back.next('connack')).sessionPresent, true)
     assert.equal((await back.receive()).payload, 'while away')
-    assert.match(server.stderr, /session of another user.*security\.bind_sessions/)
+    await eventually(() => assert.match(server.stderr, /session of another user.*security\.bind_sessions/))
   })
 
   test('whose it is survives a crash; a stranger with a clean start does not fire the will', async (context) => {

@@ -200,7 +200,7 @@ suite('a change while clients are connected', () => {
     const server = await start(context, USERS)
     const watcher = await connect(server, 'watcher', as('bob'))
     await watcher.subscribe('wills/#', 1)
-    const will = (topic: string): ConnectFields => ({ will: { topic, qos: 1, properties: [['willDelay', 1]] }, properties: PERSISTENT })
+    const will = (topic: string): ConnectFields => ({ will: { topic, qos: 1, properties: [['willDelay', 500]] }, properties: PERSISTENT })
     const [lost, kept] = [
       await connect(server, 'lost', as('ann', will('wills/lost'))),
       await connect(server, 'kept', as('ann', will('wills/kept'))),
@@ -208,6 +208,8 @@ suite('a change while clients are connected', () => {
     lost.destroy()
     kept.destroy()
     await server.reload(`${USERS}${rule('deny', 'publish', 'wills/lost')}`)
+    // A clean start ends the session, and with it the delay of its will.
+    for (const clientId of ['lost', 'kept']) await connect(server, clientId, as('ann'))
     assert.equal((await watcher.receive()).topic, 'wills/kept')
     assert.deepEqual(
       (await watcher.drain()).filter(({ type }) => type === 'publish'),

@@ -63,7 +63,8 @@ test('MongoDB gets messages once each, and its answers say what has to change', 
 
   await part('a server that is gone gets them later', async (at) => {
     const sink = await openSink(at, MONGODB_SINK, { url, collection: 'later', timeout: '1s' })
-    assert.equal((await sink.write([recordAt(1)])).kind, 'done')
+    // On a busy machine the login may take longer than that.
+    assert.equal((await writePatiently(sink, [recordAt(1)])).kind, 'done')
     server.process.kill('SIGKILL')
     assert.equal((await sink.write([recordAt(2)])).kind, 'retry')
     const later = writePatiently(sink, [recordAt(2)])

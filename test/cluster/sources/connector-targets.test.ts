@@ -8,6 +8,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { connectAsync, type MqttClient } from 'mqtt'
 import pg from 'pg'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { eventually } from '../eventually.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD as DATABASE_PASSWORD, startPostgresql } from './user-servers.ts'
@@ -73,7 +74,8 @@ suite('targets of connectors', () => {
     const { rows } = await database.query('select count(*)::int as count, sum(n)::int as sum from readings')
     const numbers = Array.from({ length: 2 * MESSAGES }, (_, at) => at + 1).filter((n) => n % 1000 !== 0)
     assert.deepEqual(rows, [{ count: expected, sum: numbers.reduce((sum, n) => sum + n) }])
-    assert.equal((await api.until('rows', ({ deadLetters }) => deadLetters > 0)).deadLetters, (2 * MESSAGES) / 1000)
+    await api.until('rows', ({ deadLetters }) => deadLetters >= (2 * MESSAGES) / 1000)
+    await eventually(async () => assert.equal((await api.deadLetters('rows')).length, (2 * MESSAGES) / 1000))
   })
 
   test('Mosquitto: messages are published there with their properties, also after it was away', async (context) => {
@@ -121,7 +123,7 @@ suite('targets of connectors', () => {
     await client.publishAsync('a', 'x', { qos: 1 })
     // Its copy is left out, and counts as carried.
     await api.until('copy', ({ written }) => written === 2)
-    assert.deepEqual(topics, ['a', 'copy/a'])
+    await eventually(() => assert.deepEqual(topics, ['a', 'copy/a']))
   })
 })
 

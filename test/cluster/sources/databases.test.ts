@@ -10,6 +10,7 @@ import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
 import { createClient } from 'redis'
 import { type Json, newSecurity } from '../../unit/broker/security/source-ground.ts'
+import { eventually } from '../eventually.ts'
 import { PASSWORD, startLdap, startMariadb, startPostgresql, startRedis } from './user-servers.ts'
 
 const digest = (text: string, encoding: 'hex' | 'base64' = 'hex'): string => createHash('sha256').update(text).digest(encoding)
@@ -118,7 +119,8 @@ suite('databases', () => {
     const slow = newSecurity(context, { redis: [{ ...redis, timeout: '300ms' }] })
     assert.equal(await slow.kind('right'), 'failed')
     server.process.kill('SIGCONT')
-    assert.equal(await slow.kind('right'), 'accepted', 'it is asked again once it answers')
+    // On a busy machine even a server that goes on may need more than these 300 ms.
+    await eventually(async () => assert.equal(await slow.kind('right'), 'accepted', 'it is asked again once it answers'))
     assert.equal(lines.join('\n').includes(PASSWORD), false)
   })
 

@@ -10,6 +10,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Client } from '../../conformance/harness/client.ts'
 import type { ConnectFields } from '../../conformance/harness/wire.ts'
+import { eventually } from '../eventually.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const EXECUTABLE = fileURLToPath(new URL('../../../roles/robustmq.cjs', import.meta.url))
@@ -101,10 +102,10 @@ sources = ["devices"]
 
     staff.isSilent = true
     const hung = Array.from({ length: 8 }, (_, at) => connect(server.port, `hung${at}`, { userName: `eve${at}`, password: 'any' }))
-    const inTwoSeconds = Math.ceil(Date.now() / 1000) + 2
+    const expirySeconds = Math.ceil(Date.now() / 1000) + 4
     const rights = { publish: ['of/%u'] }
     const [brief, lasting, refused, wrongWay] = await Promise.all([
-      connect(port, 'brief', { password: tokenOf({ sub: 'meter', exp: inTwoSeconds, mqtt: rights }) }),
+      connect(port, 'brief', { password: tokenOf({ sub: 'meter', exp: expirySeconds, mqtt: rights }) }),
       connect(port, 'lasting', { userName: 'x', password: tokenOf({ sub: 'meter' }), version: 4 }),
       connect(port, 'root2', { userName: 'root', password: "root's own" }),
       connect(server.port, 'root3', { userName: 'root', password: "root's own" }),
@@ -115,9 +116,11 @@ sources = ["devices"]
       [0, 0x87],
     )
     assert.equal(await brief.client.closeReason(), 0xa0, 'a client goes with its token')
-    assert.ok(Date.now() / 1000 >= inTwoSeconds)
+    assert.ok(Date.now() / 1000 >= expirySeconds)
     for (const { code } of await Promise.all(hung)) assert.equal(code, 0x88)
-    assert.equal(server.stderr.match(/password could not be checked/g)?.length, 2, 'one line of the source, one for all clients')
+    await eventually(() =>
+      assert.equal(server.stderr.match(/password could not be checked/g)?.length, 2, 'one line of the source, one for all clients'),
+    )
 
     await server.reload(config('another secret of the issuer'))
     await lasting.client.untilClosed()
