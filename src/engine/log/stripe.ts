@@ -154,7 +154,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   /** The batch that was proposed last, while it has no outcome. */
   get lastInFlight(): Pick<Append, 'follow'> | undefined {
-    return this.#inFlight.size === 0 ? undefined : [...this.#inFlight.values()].at(-1)
+    return this.#inFlight.all.at(-1)
   }
 
   /** The log was removed. */
