@@ -9,7 +9,7 @@ import type { Call, Caller } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { type FETCH, FETCH_BY_ID_FROM } from './fetch-api.ts'
 import { awaitedLogOf, type GrowthWaiters } from './growth-waiters.ts'
-import type { LossNotice } from './loss-notice.ts'
+import { KAFKAJS_VERSION, type LossNotice } from './loss-notice.ts'
 import { PartitionFetch, type ReadParts, type ResponseRoom } from './partition-fetch.ts'
 import type { PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'
@@ -29,6 +29,8 @@ export interface FetchParts extends ReadParts {
 }
 
 const WAIT_MS_MAX = 60_000
+/** kafkajs sends no heartbeat, and neither joins nor leaves, while a fetch waits. So its default is answered after the default of other clients (D-883). */
+const KAFKAJS_WAIT_MS = { asked: 5_000, given: 500 } as const
 /** Of the responses that are being gathered, together. Those that are ready are bounded by the connections. */
 const HELD_BYTES_MAX = 128 * 1024 * 1024
 /** A response has at most so many bytes of records, and a quarter of what may still be held; the minimum, or one batch, it may always have. */
@@ -59,7 +61,7 @@ export class FetchService {
     // A request that goes on with a session names only what has changed.
     if (request.session !== 0 && request.sessionEpoch > 0) return { error: KAFKA_ERROR.fetchSessionIdNotFound, topics: [] }
     const { clock, lookup } = this.#parts
-    const untilMs = clock.monotonic() + Math.min(request.waitMsMax, WAIT_MS_MAX)
+    const untilMs = clock.monotonic() + waitMsOf(request, call)
     const byTopic = await lookup.find<Request['topics'][number]['partitions'][number], PartitionFetch | Result>(
       request.topics,
       call.caller,
@@ -199,4 +201,9 @@ export class FetchService {
       records: fetch.pieces(),
     }
   }
+}
+
+function waitMsOf({ waitMsMax, bytesMin }: Request, { version }: Call): number {
+  const isDefaultOfKafkajs = version === KAFKAJS_VERSION && waitMsMax === KAFKAJS_WAIT_MS.asked && bytesMin === 1
+  return isDefaultOfKafkajs ? KAFKAJS_WAIT_MS.given : Math.min(waitMsMax, WAIT_MS_MAX)
 }

@@ -12,7 +12,7 @@ export interface LiveNodes {
 }
 
 /** The version of Fetch that kafkajs uses. Other clients with that version ask for metadata and fetch again. */
-const KAFKAJS_VERSION = 11
+export const KAFKAJS_VERSION = 11
 /** Connections that are opened after the loss are told too: the consumer may have fetched from the lost broker alone. */
 const NOTICE_MS = 15_000
 

@@ -40,11 +40,14 @@ function rig(filter?: string) {
     lookup: new PartitionLookup(topics, node),
   })
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
-  const begin = (offsets: readonly number[], { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12 } = {}) => {
+  const begin = (
+    offsets: readonly number[],
+    { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12, waitMsMax = WAIT_MS } = {},
+  ) => {
     const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
     const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
     const plain = { replica: -1, isolation: 0, session: 0, sessionEpoch: -1, forgotten: [], rack: '' }
-    const request = { ...plain, waitMsMax: WAIT_MS, bytesMin, bytesMax, topics: [{ name: 'orders', id: NO_UUID, partitions }] }
+    const request = { ...plain, waitMsMax, bytesMin, bytesMax, topics: [{ name: 'orders', id: NO_UUID, partitions }] }
     const answer = service.answer(request, caller.call(version)).then(({ topics }) => topics[0]?.partitions ?? [])
     return async () => {
       await settled(clock)
@@ -104,6 +107,15 @@ test('a waiting fetch of kafkajs is told of a lost broker at once, and no fetch 
   change(1)
   change(1, 2)
   assert.deepEqual(errorsOf(await begin([0], { version: 11 })()), [0])
+})
+
+test('a fetch with the defaults of kafkajs waits half a second, and any other as long as it asks', async () => {
+  const { clock, begin } = rig()
+  const defaults = { version: 11, waitMsMax: 5000 }
+  const results = [{}, { version: 12 }, { waitMsMax: 4000 }, { bytesMin: 2 }].map((other) => begin([0], { ...defaults, ...other }))
+  await settled(clock)
+  clock.pass(500)
+  assert.deepEqual((await Promise.all(results.map((result) => result()))).map(offsetsOf), [[[]], undefined, undefined, undefined])
 })
 
 test('a fetch waits until it has min_bytes, also from partitions that have no log yet', async () => {
