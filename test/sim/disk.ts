@@ -342,6 +342,16 @@ class SimFile implements DiskFile {
     return Buffer.from(this.#inode.read(offset, length))
   }
 
+  async readParts(offset: number, lengths: readonly number[]): Promise<readonly Buffer[]> {
+    const total = lengths.reduce((sum, length) => sum + length, 0)
+    let rest = await this.read(offset, total)
+    return lengths.map((length) => {
+      const part = Buffer.from(rest.subarray(0, length))
+      rest = rest.subarray(length)
+      return part
+    })
+  }
+
   async write(offset: number, buffers: readonly Buffer[]): Promise<void> {
     await this.#enter('write')
     const bytes = Buffer.concat(buffers)

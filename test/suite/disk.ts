@@ -42,6 +42,15 @@ function reading(disk: () => Disk): void {
     await file.close()
   })
 
+  it('parts are read one after the other, and are shorter only at the end of the file', async () => {
+    const file = await disk().open('parts', 'create')
+    await file.write(0, [bytes('0123456789')])
+    assert.deepEqual((await file.readParts(1, [0, 2, 0, 3])).map(String), ['', '12', '', '345'])
+    assert.deepEqual((await file.readParts(6, [3, 3, 3])).map(String), ['678', '9', ''])
+    assert.deepEqual((await file.readParts(20, [1])).map(String), [''])
+    await file.close()
+  })
+
   it('what was read does not change with later writes', async () => {
     const file = await disk().open('stable', 'create')
     await file.write(0, [bytes('before')])

@@ -7,6 +7,8 @@ export interface DiskFile {
   size(): Promise<number>
   /** Reads up to `length` bytes at `offset`; shorter only at the end of the file. */
   read(offset: number, length: number): Promise<Buffer>
+  /** Reads at most 1,024 parts that follow each other from `offset` on, each into memory of its own; shorter or empty ones only at the end of the file. */
+  readParts(offset: number, lengths: readonly number[]): Promise<readonly Buffer[]>
   /** Writes the buffers one after the other at `offset`, all of them or it rejects. Not durable until `sync`. The buffers must not change meanwhile. */
   write(offset: number, buffers: readonly Buffer[]): Promise<void>
   /** Makes data and size durable. After a rejection the state of all unsynced bytes is unknown (R48). */

@@ -123,6 +123,10 @@ class BoundedFile implements DiskFile {
     return this.#use((file) => file.read(offset, length))
   }
 
+  readParts(offset: number, lengths: readonly number[]): Promise<readonly Buffer[]> {
+    return this.#use((file) => file.readParts(offset, lengths))
+  }
+
   write(offset: number, buffers: readonly Buffer[]): Promise<void> {
     this.#isDirty = true
     return this.#use((file) => file.write(offset, buffers))

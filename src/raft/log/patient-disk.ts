@@ -96,6 +96,10 @@ class PatientFile implements DiskFile {
     return this.#file.read(offset, length)
   }
 
+  readParts(offset: number, lengths: readonly number[]): Promise<readonly Buffer[]> {
+    return this.#file.readParts(offset, lengths)
+  }
+
   write(offset: number, buffers: readonly Buffer[]): Promise<void> {
     return this.#untilRoom(() => this.#file.write(offset, buffers))
   }

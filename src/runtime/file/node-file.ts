@@ -44,6 +44,22 @@ export class NodeFile implements DiskFile {
     return filled === length ? bytes : bytes.subarray(0, filled)
   }
 
+  async readParts(offset: number, lengths: readonly number[]): Promise<readonly Buffer[]> {
+    const parts = lengths.map((length) => Buffer.allocUnsafe(length))
+    let filled = 0
+    try {
+      for (let rest = withoutPrefix(parts, 0); rest.length > 0; ) {
+        const { bytesRead } = await this.#handle.readv(rest, offset + filled)
+        if (bytesRead === 0) return cutTo(parts, filled)
+        filled += bytesRead
+        rest = withoutPrefix(rest, bytesRead)
+      }
+    } catch (cause) {
+      throw this.#error('read', cause)
+    }
+    return parts
+  }
+
   async write(offset: number, buffers: readonly Buffer[]): Promise<void> {
     let at = offset
     try {
@@ -98,6 +114,16 @@ export class NodeFile implements DiskFile {
   #error(tried: string, cause: unknown): PlatformError {
     return cause instanceof PlatformError ? cause : fileError(tried, this.#full, cause as NodeJS.ErrnoException)
   }
+}
+
+/** Each of the buffers, as far as it has some of their first `length` bytes. */
+function cutTo(buffers: readonly Buffer[], length: number): Buffer[] {
+  let left = length
+  return buffers.map((buffer) => {
+    const part = buffer.subarray(0, left)
+    left -= part.length
+    return part
+  })
 }
 
 /** What is left of the buffers after their first `length` bytes. Empty ones are left out. */

@@ -18,6 +18,12 @@ const GAP_BYTES_MAX = 16 * 1024
 /** Bounds what one disk read allocates, unless a single entry is larger. */
 const RUN_BYTES_MAX = 1024 * 1024
 
+/**
+ * Entries of this size on average are each read into a buffer of their own. The C library maps new pages for every buffer of 128 KiB and more (D-115),
+ * and that costs more than the read; smaller ones it takes from memory that it has.
+ */
+const APART_BYTES_MIN = 16 * 1024
+
 /** An entry as it must be. */
 export interface Piece {
   readonly entry: Omit<Entry, 'data'>
@@ -136,14 +142,30 @@ async function planStretch(plan: Plan, pages: IndexPages, stretch: Stretch, from
   }
 }
 
-async function readRun({ segment, pieces }: Run, into: Entry[], mend: ReadSource['mend']): Promise<void> {
+/** What the file has where each piece should be. */
+async function storedBytesOf({ segment, pieces }: Run): Promise<readonly Buffer[]> {
   const start = pieces[0]!.position
   const last = pieces[pieces.length - 1]!
   const length = last.position + last.length - start
-  const bytes = length === 0 ? Buffer.alloc(0) : await segment.file.read(start - segment.base, length)
+  if (pieces.length === 1 || length < pieces.length * APART_BYTES_MIN) {
+    const bytes = length === 0 ? Buffer.alloc(0) : await segment.file.read(start - segment.base, length)
+    return pieces.map((piece) => bytes.subarray(piece.position - start, piece.position - start + piece.length))
+  }
+  const gapsAndPieces: number[] = []
+  let end = start
   for (const piece of pieces) {
-    const at = piece.position - start
-    const stored = bytes.subarray(at, at + piece.length)
+    gapsAndPieces.push(piece.position - end, piece.length)
+    end = piece.position + piece.length
+  }
+  return (await segment.file.readParts(start - segment.base, gapsAndPieces)).filter((_, at) => at % 2 === 1)
+}
+
+async function readRun(run: Run, into: Entry[], mend: ReadSource['mend']): Promise<void> {
+  const { segment, pieces } = run
+  const found = await storedBytesOf(run)
+  for (let at = 0; at < pieces.length; at++) {
+    const piece = pieces[at]!
+    const stored = found[at]!
     const data = isWhole(piece, stored) ? stored : await mend?.(piece)
     if (data === undefined)
       throw damaged(
@@ -151,7 +173,8 @@ async function readRun({ segment, pieces }: Run, into: Entry[], mend: ReadSource
         piece.position - segment.base,
         `entry ${piece.entry.index} does not match the checksum it was written with`,
       )
-    into.push({ ...piece.entry, data })
+    const { index, term, kind } = piece.entry
+    into.push({ index, term, kind, data })
   }
 }
 

@@ -85,6 +85,19 @@ describe('a log whose disk fails', () => {
     assert.equal((await store.read(1, 1, 2, 1000)).length, 1)
     await assert.rejects(store.read(1, 1, 3, 1000), failsWith(ERROR_CODES.dataDamaged))
   })
+
+  it('large entries, which are read each into its own buffer, come back whole, and rot in them is found', async () => {
+    const disk = new SimDisk()
+    const store = await opened(disk, { directory: 'wal' })
+    const written = [70_000, 0, 20_000, 66_000].map((bytes, at) => entry(at + 1, 1, Buffer.alloc(bytes, at + 1)))
+    await store.write([{ group: 1, entries: written.slice(0, 3) }], SYNC)
+    await store.write([{ group: 2, entries: entries(1, 2, 1) }], SYNC)
+    await store.write([{ group: 1, entries: written.slice(3) }], SYNC)
+    assert.deepEqual(await store.read(1, 1, 5, 1 << 20), written)
+    const path = 'wal/00000000000000000000.log'
+    disk.damage(path, disk.bytes(path).length - 1, 4)
+    await assert.rejects(store.read(1, 1, 5, 1 << 20), failsWith(ERROR_CODES.dataDamaged))
+  })
 })
 
 describe('a log whose disk is full', () => {
