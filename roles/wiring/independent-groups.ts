@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The groups of logs that come and go, in the host that runs. Those of type segment that belong to one topic have a log store of their own, in a directory below the data path.
+
 import { Slots } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { StorageType } from '#contract/client/engine-client'
+import { checksumOfEntry } from '#contract/record/packed-batch'
 import type { EntryReader, LogGroups, OpenedGroup, SegmentPressure, SharedGroup } from '#engine'
 import { BoundedDisk, type EntryCopies, FileLogStore, type LogPressure, type LogStore, type RaftHost, type StateMachine } from '#raft'
 
@@ -75,7 +77,13 @@ export class IndependentGroups implements LogGroups {
     }
     const segmentBytes = Math.min(this.#options.segmentBytes, SEGMENT_BYTES_MAX)
     const { copies } = this.#options
-    const options = { directory: directoryOf(log), segmentBytes, slots: this.#slots, ...(copies && { copies }) }
+    const options = {
+      directory: directoryOf(log),
+      segmentBytes,
+      slots: this.#slots,
+      checksumOf: checksumOfEntry,
+      ...(copies && { copies }),
+    }
     const store = new FileLogStore(this.#disk, this.#clock, options)
     const { group, serving } = this.#host.addGroup({ id, machine, store, ...members })
     return {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How fast one node takes and serves Kafka batches of 64 records of 1 KiB, fsynced: megabytes of records for each second, and for each second of the node's processor
 // time. The second figure means something on a busy machine, too. The batches are made beforehand, so that the clients cost little.
+// The node has the MALLOC_ variables with which `npm start` and the image run it.
 //
 //   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--core NUMBER] [--profile DIRECTORY]
 //   node dist/test/bench/kafka-rate.js --partitions 100 [--rate 2000] [--seconds 5]
@@ -15,6 +16,7 @@ import { FETCH } from '../../src/protocol/kafka/fetch/fetch-api.ts'
 import { PRODUCE } from '../../src/protocol/kafka/produce/produce-api.ts'
 import { CODEC } from '../../src/protocol/kafka/record/compression/decompress.ts'
 import { CREATE_TOPICS } from '../../src/protocol/kafka/topic/request/create-topics.ts'
+import { MEMORY_VARIABLES } from '../../src/runtime/program/memory-variables.ts'
 import { type KafkaNode, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
 import { readResponse, requestFrame, WireClient } from '../cluster/kafka/wire-client.ts'
 import { fetchText, processorUs } from '../cluster/process-figures.ts'
@@ -138,7 +140,7 @@ async function main(): Promise<void> {
       ...(core === undefined ? [] : ['taskset', '-c', core]),
       ...(profile === undefined ? [] : ['bash', '-c', profiled, 'bash']),
     ]
-    const node = await startKafkaNode(context, { prefix })
+    const node = await startKafkaNode(context, { prefix, environment: MEMORY_VARIABLES })
     const client = await WireClient.connect(context, node.kafkaPort)
     await client.call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: Number(partitions ?? 1) }] })
     if (partitions === undefined) await measureThroughput(context, node, Number(megabytes), codec)

@@ -3,7 +3,7 @@
 // node sets them: `npm start`, the container image, the unit of systemd. The one file that `npm run package` makes sets them for itself where it can.
 import { isOneFile } from './program-files.ts'
 
-const VARIABLES = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_TRIM_THRESHOLD_: '262144' }
+export const MEMORY_VARIABLES = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_TRIM_THRESHOLD_: '262144' }
 
 /** Since Node.js 22.15. */
 type Execute = (file: string, words: readonly string[], environment: Readonly<Record<string, string | undefined>>) => never
@@ -12,5 +12,5 @@ type Execute = (file: string, words: readonly string[], environment: Readonly<Re
 export function takeMemoryVariables(): void {
   const { argv, env, execPath, execve } = process as NodeJS.Process & { readonly execve?: Execute }
   if (!isOneFile() || execve === undefined || process.platform !== 'linux' || env['MALLOC_ARENA_MAX'] !== undefined) return
-  execve.call(process, execPath, [execPath, ...argv.slice(2)], { ...VARIABLES, ...env })
+  execve.call(process, execPath, [execPath, ...argv.slice(2)], { ...MEMORY_VARIABLES, ...env })
 }

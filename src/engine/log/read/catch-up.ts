@@ -29,7 +29,7 @@ const CHUNKS_LOOKED_MAX = 512
 const CHUNK_TOPICS_LOOKED_MAX = 16_384
 /** Chunks that a read looks at first: a session takes about as much at a time. */
 const CHUNKS_FIRST = 4
-/** Of a partition, whose readers take a mebibyte at a time. */
+/** Of a partition, whose readers take a mebibyte at a time, unless its chunks are known to be so large that fewer will do. */
 const CHUNKS_FIRST_OF_PARTITION = 20
 /** Chunks whose runs are fetched together at most, as long as their bytes are wanted. */
 const CHUNKS_FETCHED_MAX = 16
@@ -250,7 +250,7 @@ export class CatchUp {
       return
     }
     // Who reads one topic as it is stored reads a partition, where every chunk is wanted: one look at the store finds all that are needed.
-    if (asStored && progress.filters.exact.size === 1) return await this.#readChunks(progress, to, false, CHUNKS_FIRST_OF_PARTITION)
+    if (asStored && progress.filters.exact.size === 1) return await this.#readChunks(progress, to, false, this.#chunksFor(progress))
     const chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
     if (chunk !== undefined) this.#recent.add(chunk)
     if (isDense(topics, chunk)) {
@@ -271,6 +271,12 @@ export class CatchUp {
       this.#take(progress, this.#selection.select(sources, wanted, undefined))
     }
     progress.at = to
+  }
+
+  /** The reader may stand at the end of the first chunk, and the next ones may be smaller. */
+  #chunksFor({ at, bytesMax }: Progress): number {
+    const chunkBytes = this.#recent.at(at)?.bytes ?? 0
+    return Math.min(CHUNKS_FIRST_OF_PARTITION, Math.ceil(bytesMax / chunkBytes) + 2)
   }
 
   /** Goes through the chunks, and reads those that have a matching topic. `whileDense`: not past a stretch of which most chunks have none. */

@@ -12,6 +12,8 @@ import { ReferenceWriter } from './reference.ts'
 
 /** A chunk is closed when its batches have this many bytes: a reader without a topic goes through all of them. */
 const CHUNK_BYTES = 128 * 1024
+/** So many packed batches share a chunk up to this larger size: their readers take a mebibyte at a time, and each chunk costs them and the store two keys. */
+const PACKED_CHUNK = { batchCount: 5, bytes: 512 * 1024 } as const
 /** A chunk spans fewer entries than this: those without records between them are read along. */
 const CHUNK_ENTRIES_MAX = 0x1_0000
 /** A topic with less than this part of the bytes of a chunk is referred to by pieces: what is written then returns many times when it is read. */
@@ -54,8 +56,9 @@ export class ReferenceBuilder implements ChunkWriter {
   isFullFor(batch: RecordBatch, entry: number): boolean {
     const first = this.#batches[0]
     if (first === undefined) return false
+    const bytesMax = batch.hasPacked && this.#batches.length < PACKED_CHUNK.batchCount ? PACKED_CHUNK.bytes : CHUNK_BYTES
     return (
-      this.#bytes + batch.bytes.length > CHUNK_BYTES ||
+      this.#bytes + batch.bytes.length > bytesMax ||
       entry - (this.#entries[0] as number) >= CHUNK_ENTRIES_MAX ||
       batch.term !== first.term ||
       batch.appendTimeMs - first.appendTimeMs > CHUNK_SPAN_MS_MAX

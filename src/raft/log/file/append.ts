@@ -43,6 +43,7 @@ export function encodeFrame(
   writes: readonly GroupWrite[],
   keeps: (write: GroupWrite) => boolean,
   first?: LogPosition,
+  checksumOf: (data: Buffer) => number = crc32c,
 ): EncodedFrame {
   const writer = new FrameWriter(writes, first)
   if (first !== undefined) writer.first(first)
@@ -51,7 +52,7 @@ export function encodeFrame(
     if (write.hardState !== undefined) writer.hardState(write.group, write.hardState)
     if (write.dropped) writer.dropped(write.group)
   }
-  for (const write of writes) for (const entry of write.entries) writer.entry(write.group, entry)
+  for (const write of writes) for (const entry of write.entries) writer.entry(write.group, entry, checksumOf(entry.data))
   return writer.finish(kind)
 }
 
@@ -112,8 +113,8 @@ class FrameWriter {
     this.#record(RECORD.dropped, group, 0, 0, 0, 0)
   }
 
-  entry(group: number, { kind, term, index, data }: Entry): void {
-    this.#record(ENTRY_RECORD[kind], group, term, index, data.length, crc32c(data))
+  entry(group: number, { kind, term, index, data }: Entry, crc: number): void {
+    this.#record(ENTRY_RECORD[kind], group, term, index, data.length, crc)
     if (data.length > 0) this.#buffers.push(data)
   }
 

@@ -44,6 +44,8 @@ export interface FileLogOptions {
   readonly idleMs?: number
   /** Where the data of a damaged entry comes from. Without it such an entry stays damaged, and keeps the log from being opened where it has to be read at the start. */
   readonly copies?: EntryCopies
+  /** Returns the CRC-32C of the data of an entry, for an owner that knows a quicker way to it than through all bytes. */
+  readonly checksumOf?: (data: Buffer) => number
   /** Shared by many stores, so that only some of them have files in use at a time. A read may wait for a change, to mend an entry, so each kind has its own. */
   readonly slots?: { readonly changes: Slots; readonly reads: Slots }
 }
@@ -61,6 +63,7 @@ export class FileLogStore implements LogStore {
   readonly #idleMs: number
   readonly #copies: EntryCopies | undefined
   readonly #slots: FileLogOptions['slots']
+  readonly #checksumOf: FileLogOptions['checksumOf']
   readonly #cleanEnd: CleanEndFile
   readonly #indexes: IndexFiles
   readonly #pages = new IndexPages()
@@ -91,6 +94,7 @@ export class FileLogStore implements LogStore {
     this.#idleMs = options.idleMs ?? IDLE_MS_DEFAULT
     this.#copies = options.copies
     this.#slots = options.slots
+    this.#checksumOf = options.checksumOf
     this.#cleanEnd = new CleanEndFile(disk, options.directory)
     this.#indexes = new IndexFiles(disk, options.directory)
   }
@@ -126,7 +130,7 @@ export class FileLogStore implements LogStore {
     return this.#alone(async () => {
       if (batch.length > 0) {
         this.#table.check(batch)
-        const frame = encodeFrame(FRAME.batch, batch, this.#table.keeps)
+        const frame = encodeFrame(FRAME.batch, batch, this.#table.keeps, undefined, this.#checksumOf)
         if (this.#isFullFor(frame)) await this.#roll()
         await this.#append(frame)
         if (sync) await this.#sync()
