@@ -9,11 +9,13 @@ import type { GroupId, NodeId } from '../core/message.ts'
 import type { GroupStatus, RaftGroup } from '../raft-group.ts'
 
 /** One group at a time, so that what is published waits for one log at most. */
-const ROUND_MS = 10_000
-/** Of so many groups that are led here one moves in a round: thousands of partitions are spread in minutes, too. */
+const ROUND_MS = 2_000
+/** Of so many groups that are led here one moves in a round: thousands of partitions are spread in a minute or two. */
 const GROUPS_OF_MOVE = 32
-/** A leader stays for so long: after an election the others may still be busy catching up. */
+/** A new leader stays for so long: after an election the others may still be busy catching up, and an operator may have chosen it. */
 const STAY_MS = 60_000
+/** The voter that should lead takes over when it has had that place, and has kept up with the log, for so long. */
+const STEADY_MS = 10_000
 
 /** Who is to lead what. */
 export interface LeaderPlaces {
@@ -35,13 +37,22 @@ export function inTurn(nodes: readonly NodeId[], group: GroupId): readonly NodeI
   return [...ascending.slice(first), ...ascending.slice(0, first)]
 }
 
+/** Of a group that is led here. */
+interface Lead {
+  /** The voter that should lead, when that was last known. */
+  heir: NodeId | undefined
+  /** No hand-over before this time, unless this node is not to lead. */
+  dueMs: number
+  /** No hand-over at all before this time: the last one has failed, and proposals have waited for it. */
+  retryMs: number
+}
+
 export class LeaderSpread implements Component {
   readonly name = 'leaders'
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
   readonly #node: NodeId
   readonly #groups: () => readonly RaftGroup[]
-  /** Since when this node leads a group. */
-  #ledSinceMs: ReadonlyMap<RaftGroup, number> = new Map()
+  #leads: ReadonlyMap<RaftGroup, Lead> = new Map()
   readonly #places: LeaderPlaces
   readonly #rounds: Rounds
 
@@ -63,33 +74,42 @@ export class LeaderSpread implements Component {
   }
 
   async #round(): Promise<void> {
-    const nowMs = this.#ports.clock.monotonic()
-    const led = this.#groups().filter((group) => group.leads)
-    const ledSinceMs = new Map(led.map((group) => [group, this.#ledSinceMs.get(group) ?? nowMs]))
-    this.#ledSinceMs = ledSinceMs
+    const { clock, logger } = this.#ports
+    const nowMs = clock.monotonic()
     const isLeaving = !this.#places.mayLead(this.#node)
-    let movesLeft = Math.ceil(led.length / GROUPS_OF_MOVE)
-    for (const [group, sinceMs] of ledSinceMs) {
-      const to = this.#preferredLeader(group)
-      if (to === undefined || to === this.#node || (nowMs - sinceMs < STAY_MS && !isLeaving)) continue
-      ledSinceMs.set(group, nowMs)
+    const led = this.#groups().filter((group) => group.leads)
+    this.#leads = new Map(led.map((group) => [group, this.#leads.get(group) ?? { heir: undefined, dueMs: nowMs + STAY_MS, retryMs: 0 }]))
+    const due = [...this.#leads].flatMap(([group, lead]) => {
+      const to = this.#heirDue(group.status(), lead, isLeaving)
+      return to === undefined ? [] : [{ group, lead, to }]
+    })
+    let movesLeft = isLeaving ? due.length : Math.ceil(led.length / GROUPS_OF_MOVE)
+    for (const { group, lead, to } of due) {
+      lead.dueMs = nowMs + STAY_MS
       try {
         await group.transferLeadership(to)
-        if (!isLeaving && --movesLeft === 0) return
+        if (--movesLeft === 0) return
       } catch (error) {
-        // It is away, or behind: the next round after its stay tries again.
         if (!isPlatformError(error)) throw error
-        this.#ports.logger.log('debug', 'a group stays with its leader', { group: group.id, reason: messageOf(error) })
+        lead.retryMs = clock.monotonic() + STEADY_MS
+        logger.log('debug', 'a group stays with its leader', { group: group.id, reason: messageOf(error) })
       }
     }
   }
 
-  /** Undefined while the membership changes. */
-  #preferredLeader(group: RaftGroup): NodeId | undefined {
-    const status = group.status()
-    const { voters, outgoing } = status.conf
-    if (outgoing.length > 0) return undefined
-    const order = this.#places.orderOf(status).filter((node) => voters.includes(node))
-    return order.find((node) => this.#places.mayLead(node)) ?? order[0]
+  /** Brings `lead` up to date. Returns the voter that is to take over now, if there is one. */
+  #heirDue(status: GroupStatus, lead: Lead, isLeaving: boolean): NodeId | undefined {
+    const { conf, absent } = status
+    if (conf.outgoing.length > 0) return undefined
+    const nowMs = this.#ports.clock.monotonic()
+    const order = this.#places.orderOf(status).filter((node) => conf.voters.includes(node))
+    const able = order.filter((node) => this.#places.mayLead(node))
+    const heir = (isLeaving ? able.find((node) => !absent.includes(node)) : undefined) ?? able[0] ?? order[0]
+    if (heir === undefined) return undefined
+    // The places have changed, as when a node has joined: whatever made this node the leader is no reason to stay.
+    if (lead.heir !== undefined && lead.heir !== heir) lead.dueMs = nowMs + STEADY_MS
+    lead.heir = heir
+    if (absent.includes(heir)) lead.dueMs = Math.max(lead.dueMs, nowMs + STEADY_MS)
+    return heir !== this.#node && nowMs >= lead.retryMs && (isLeaving || nowMs >= lead.dueMs) ? heir : undefined
   }
 }

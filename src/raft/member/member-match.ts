@@ -151,7 +151,8 @@ export function changeTowards(conf: ConfState, { candidates, votesMax, followers
   if (missing.length > 0) return operations('addLearner', missing)
   const staying = conf.voters.filter((node) => candidates.includes(node))
   const heirs = conf.learners.filter((node) => candidates.includes(node) && isReady(node))
-  const rank = (node: NodeId): number => (node === leader ? 0 : wanted.includes(node) ? 1 : isReady(node) ? 2 : 3)
+  // The first of those who are wanted is to lead: it votes also while a leader that is to go takes up a place.
+  const rank = (node: NodeId): number => (node === leader ? 0 : node === wanted[0] ? 1 : wanted.includes(node) ? 2 : isReady(node) ? 3 : 4)
   const lasting = [...staying, ...heirs].sort((a, b) => rank(a) - rank(b)).slice(0, votes)
   const leaving = conf.voters.filter((node) => !candidates.includes(node) && isReady(node))
   let next = [...lasting, ...leaving].slice(0, votes)

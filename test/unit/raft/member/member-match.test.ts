@@ -65,3 +65,9 @@ test('who is wanted more takes over a vote once it has caught up, but not that o
   const joint = step(conf([1, 2, 3], [4]), 2) as ConfState
   assert.deepEqual(changedConf(joint, []), conf([2, 3, 4]), 'a node that is no follower has nothing any more')
 })
+
+test('the node that is to lead gets its vote while a leader that is to go still has one', () => {
+  const from = conf([1, 2, 3], [4])
+  const change = changeTowards(from, { votesMax: 3, candidates: [4, 1, 2, 3], followers: [1, 2, 3, 4], leader: 3, isReady: () => true })
+  assert.deepEqual(changedConf(changedConf(from, change) as ConfState, []), conf([1, 3, 4], [2]))
+})
