@@ -248,7 +248,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     const { messages, loads, snapshotsTo } = core.takeOutput()
     for (const message of messages) peers.send(message, core.conf)
     for (const load of loads) this.#loads.begin(core, load)
-    for (const to of snapshotsTo) peers.link.sendSnapshot(to)
+    for (const to of snapshotsTo) peers.link.sendSnapshot(to, core.conf)
   }
 
   collect(): Ready | undefined {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Spreads over time the old entries that this node sends to learners, so that a node which joins leaves processor, disk and network to the clients. All groups share the pace
-// for one learner. What is written meanwhile comes on top, or a learner might never reach the end of a busy log. The pace follows how busy this node is: a timer that
+// Spreads over time the old entries and snapshots that this node sends to learners, so that a node which joins leaves processor, disk and network to the clients. All groups
+// share the pace for one learner. What is written meanwhile comes on top, or a learner might never reach the end of a busy log. The pace follows how busy this node is: a timer that
 // fires late has waited for the loop or for a core, and so have the clients.
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '../core/message.ts'
@@ -21,6 +21,8 @@ export interface CatchUpPiece {
   /** Nodes that may be sending to that learner too, this one included. */
   readonly senders: number
   readonly send: () => void
+  /** Called in place of `send` when the pace has stopped. */
+  readonly drop?: () => void
 }
 
 /** Of a learner that was sent a piece a moment ago. */
@@ -43,7 +45,10 @@ export class CatchUpPace {
 
   /** Calls `send` of the piece, within this call or later. Pieces for one learner go in the order in which they came. */
   add(piece: CatchUpPiece): void {
-    if (this.#isStopped) return
+    if (this.#isStopped) {
+      piece.drop?.()
+      return
+    }
     const line = this.#lines.get(piece.to) ?? { waiting: [], extraBytes: 0, timer: undefined }
     this.#lines.set(piece.to, line)
     line.waiting.push(piece)
@@ -62,7 +67,10 @@ export class CatchUpPace {
   /** Drops what waits. */
   stop(): void {
     this.#isStopped = true
-    for (const { timer } of this.#lines.values()) timer?.cancel()
+    for (const { timer, waiting } of this.#lines.values()) {
+      timer?.cancel()
+      for (const { drop } of waiting) drop?.()
+    }
     this.#lines.clear()
   }
 

@@ -31,7 +31,8 @@ export interface PeerLink {
   sendSoon(to: NodeId, message: PeerMessage): void
   /** Has old entries sent to a learner when it is their turn. */
   pace(piece: CatchUpPiece): void
-  sendSnapshot(to: NodeId): void
+  /** `conf`: the members as of now. */
+  sendSnapshot(to: NodeId, conf: ConfState): void
   /** Replaces the state by the snapshot that was received. */
   install(): Promise<void>
   /** State and log are those of the snapshot. */

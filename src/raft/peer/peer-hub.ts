@@ -60,7 +60,7 @@ export class PeerHub implements TransportHandler {
     this.#outbox = new Outbox(ports.transport, ports.clock)
     this.pace = new CatchUpPace(ports.clock)
     this.#intake = ports.room && new Intake(ports.clock, ports.logger, ports.room)
-    this.#snapshots = new SnapshotExchange(ports, (id) => this.#groups.get(id), this.#intake)
+    this.#snapshots = new SnapshotExchange({ ...ports, pace: this.pace }, (id) => this.#groups.get(id), this.#intake)
   }
 
   /** A group that is added while others run must have been restored. */
@@ -98,9 +98,9 @@ export class PeerHub implements TransportHandler {
         // The group may be removed while the piece waits.
         if (group !== undefined) this.pace.add({ ...piece, send: () => void (this.#groups.get(id) === group && piece.send()) })
       },
-      sendSnapshot: (to) => {
+      sendSnapshot: (to, conf) => {
         const group = this.#groups.get(id)
-        if (group !== undefined) this.#snapshots.send(group, to)
+        if (group !== undefined) this.#snapshots.send(group, to, conf)
       },
       install: () => this.#snapshots.install(id, machine),
       installed: () => this.#snapshots.installed(id),

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Snapshots between nodes, beside the log: sends the state of a group to a replica that lacks it, and puts a received one on disk until the
 // group takes it over (R38-R41). At most a few each way at once, for all groups (M9).
+import { isBrokerNode } from '#base/broker-node'
 import { messageOf } from '#base/error'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport } from '#base/port/peer-transport'
-import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId, type SnapshotOffer } from '../core/message.ts'
+import { hasVote } from '../core/conf-change.ts'
+import { type ConfState, type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId, type SnapshotOffer } from '../core/message.ts'
 import type { StateMachine, StateSnapshot } from '../state-machine.ts'
 import { decodeSnapshotHeader, encodeSnapshotHeader } from '../wire/message-codec.ts'
 import type { SnapshotHeader } from '../wire/peer-message.ts'
+import type { CatchUpPace } from './catch-up-pace.ts'
 import type { Intake } from './intake.ts'
 import { readSnapshotFile, writeSnapshotFile } from './snapshot-file.ts'
 
@@ -16,6 +19,8 @@ import { readSnapshotFile, writeSnapshotFile } from './snapshot-file.ts'
 const DIRECTORY = 'snapshot'
 const SENDS_MAX = 2
 const RECEIVES_MAX = 2
+/** So much of a snapshot never waits for the pace: a node may need thousands of small ones. */
+const UNPACED_BYTES = 256 * 1024
 
 /** A group as the exchange sees it. */
 export interface SnapshotGroup {
@@ -36,6 +41,15 @@ export interface SnapshotPorts {
   readonly transport: PeerTransport
   readonly disk: Disk
   readonly logger: Logger
+  readonly pace: Pick<CatchUpPace, 'add'>
+}
+
+interface Order {
+  readonly group: SnapshotGroup
+  readonly to: NodeId
+  /** Nodes that may be sending to `to`, this one included. */
+  readonly senders: number
+  readonly isPaced: boolean
 }
 
 export class SnapshotExchange {
@@ -45,16 +59,24 @@ export class SnapshotExchange {
   readonly #logger: Logger
   readonly #group: (id: GroupId) => SnapshotGroup | undefined
   readonly #intake: Intake | undefined
-  readonly #waiting: { readonly group: SnapshotGroup; readonly to: NodeId }[] = []
+  readonly #pace: SnapshotPorts['pace']
+  readonly #waiting: Order[] = []
+  /** Nodes that have taken a snapshot of a group from this one. */
+  readonly #served = new WeakMap<SnapshotGroup, Set<NodeId>>()
   #sends = 0
   readonly #receiving = new Set<GroupId>()
 
-  constructor({ nodeId, disk, transport, logger }: SnapshotPorts, group: (id: GroupId) => SnapshotGroup | undefined, intake?: Intake) {
+  constructor(
+    { nodeId, disk, transport, logger, pace }: SnapshotPorts,
+    group: (id: GroupId) => SnapshotGroup | undefined,
+    intake?: Intake,
+  ) {
     this.#intake = intake
     this.#nodeId = nodeId
     this.#disk = disk
     this.#transport = transport
     this.#logger = logger
+    this.#pace = pace
     this.#group = group
   }
 
@@ -66,9 +88,13 @@ export class SnapshotExchange {
     return names.filter((name) => name.endsWith('.install')).map((name) => Number(name.slice(0, -'.install'.length)))
   }
 
-  /** Every send ends in `snapshotDone`, or else the progress of that replica would rest for ever (R40). */
-  send(group: SnapshotGroup, to: NodeId): void {
-    this.#waiting.push({ group, to })
+  /**
+   * Every send ends in `snapshotDone`, or else the progress of that replica would rest for ever (R40). A learner gets its first snapshot at a pace. If it needs another one, the log may have
+   * outrun the first. A voter may be needed by the next failure, and a broker node serves nobody before it has its snapshots.
+   */
+  send(group: SnapshotGroup, to: NodeId, conf: ConfState): void {
+    const isPaced = !hasVote(conf, to) && !isBrokerNode(to) && this.#served.get(group)?.has(to) !== true
+    this.#waiting.push({ group, to, senders: conf.voters.length, isPaced })
     this.#sendNext()
   }
 
@@ -123,7 +149,7 @@ export class SnapshotExchange {
     const next = this.#waiting.shift()
     if (next === undefined) return
     this.#sends++
-    void this.#send(next.group, next.to).then((index) => {
+    void this.#send(next).then((index) => {
       this.#sends--
       next.group.snapshotDone(next.to, index)
       this.#sendNext()
@@ -131,7 +157,8 @@ export class SnapshotExchange {
   }
 
   /** Never rejects: a peer that takes no snapshot now is offered another one later. */
-  async #send(group: SnapshotGroup, to: NodeId): Promise<LogIndex | undefined> {
+  async #send(order: Order): Promise<LogIndex | undefined> {
+    const { group, to, isPaced } = order
     let snapshot: StateSnapshot | undefined
     try {
       snapshot = await group.machine.snapshot?.(to)
@@ -140,13 +167,25 @@ export class SnapshotExchange {
       if (offer === undefined) return undefined
       const header: SnapshotHeader = { group: group.id, offer: { ...offer, formatVersion: snapshot.formatVersion } }
       this.#logger.log('info', 'sending a snapshot', { group: group.id, to, index: snapshot.index })
-      await this.#transport.sendSnapshot(to, encodeSnapshotHeader(header), snapshot.chunks)
+      await this.#transport.sendSnapshot(to, encodeSnapshotHeader(header), isPaced ? this.#paced(snapshot.chunks, order) : snapshot.chunks)
+      if (isPaced) this.#served.set(group, (this.#served.get(group) ?? new Set<NodeId>()).add(to))
       return snapshot.index
     } catch (error) {
       this.#logger.log('info', 'a snapshot was not taken', { group: group.id, to, reason: messageOf(error) })
       return undefined
     } finally {
       await snapshot?.close()
+    }
+  }
+
+  /** Goes at full speed while a snapshot that must not be slow waits for its turn. */
+  async *#paced(chunks: AsyncIterable<Buffer>, { to, senders }: Order): AsyncGenerator<Buffer, void> {
+    let sentBytes = 0
+    for await (const chunk of chunks) {
+      sentBytes += chunk.length
+      if (sentBytes > UNPACED_BYTES && this.#waiting.every(({ isPaced }) => isPaced))
+        await new Promise<void>((goOn) => this.#pace.add({ to, bytes: chunk.length, senders, send: goOn, drop: goOn }))
+      yield chunk
     }
   }
 }

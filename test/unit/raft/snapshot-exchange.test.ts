@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BROKER_NODES_FROM } from '#base/broker-node'
 import type { SnapshotOffer } from '../../../src/raft/core/message.ts'
+import { CatchUpPace } from '../../../src/raft/peer/catch-up-pace.ts'
 import { SnapshotExchange, type SnapshotGroup } from '../../../src/raft/peer/snapshot-exchange.ts'
 import { encodeSnapshotHeader } from '../../../src/raft/wire/message-codec.ts'
 import { SimDisk } from '../../sim/disk.ts'
+import { HandClock } from '../hand-clock.ts'
 import { fakePorts, RecordingMachine } from './fakes.ts'
 import { Wire } from './trio.ts'
 
@@ -28,10 +31,88 @@ test('R40 who has what a snapshot holds says so to the leader, which would offer
     offered: async (offer) => void answered.push(offer),
   }
   const { logger } = fakePorts().ports
-  const exchange = new SnapshotExchange({ nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger }, () => group)
+  const pace = new CatchUpPace(new HandClock())
+  const exchange = new SnapshotExchange({ nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger, pace }, () => group)
   const chunks = (async function* () {
     yield assert.fail('nothing of it is read')
   })()
   await assert.rejects(exchange.receive(1, encodeSnapshotHeader({ group: 1, offer: OFFER }), chunks), /not needed/)
   assert.deepEqual(answered, [OFFER])
+})
+
+const CHUNK = Buffer.alloc(256 * 1024)
+const CHUNKS = 8
+const LEARNER = 4
+
+/** Node 1, whose clock stands still unless it is moved. Each send is of a group with that id. */
+function openSender() {
+  const clock = new HandClock()
+  const pace = new CatchUpPace(clock)
+  const done: string[] = []
+  const sendSnapshot = async (_to: number, _header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> => {
+    for await (const chunk of chunks) assert.equal(chunk, CHUNK)
+  }
+  const transport = { ...new Wire().transport(1), sendSnapshot }
+  const exchange = new SnapshotExchange(
+    { nodeId: 1, transport, disk: new SimDisk(), logger: fakePorts().ports.logger, pace },
+    () => undefined,
+  )
+  async function* chunks(): AsyncGenerator<Buffer> {
+    for (let count = 0; count < CHUNKS; count++) yield CHUNK
+  }
+  const groups = [0, 1, 2].map(
+    (id): SnapshotGroup => ({
+      id,
+      machine: Object.assign(new RecordingMachine(), {
+        snapshot: async () => ({ index: 39, formatVersion: 1, chunks: chunks(), close: async () => {} }),
+      }),
+      offer: () => OFFER,
+      snapshotDone: (to) => void done.push(`${id} to ${to}`),
+      wouldInstall: () => false,
+      offered: async () => {},
+    }),
+  )
+  const send = (id: number, to: number): void => exchange.send(groups[id] as SnapshotGroup, to, OFFER.start.conf)
+  const pass = async (steps: number): Promise<void> => {
+    await new Promise(setImmediate)
+    for (let step = 0; step < steps; step++) {
+      clock.pass(200)
+      await new Promise(setImmediate)
+    }
+  }
+  return { pace, done, send, pass }
+}
+
+test('a learner gets its first snapshot at a pace; a second one, and those of voters and broker nodes, go at once', async () => {
+  const { done, send, pass } = openSender()
+  send(0, LEARNER)
+  send(0, 2)
+  await pass(0)
+  send(0, BROKER_NODES_FROM)
+  await pass(2)
+  assert.deepEqual(done.splice(0), ['0 to 2', `0 to ${BROKER_NODES_FROM}`])
+  await pass(CHUNKS)
+  assert.deepEqual(done.splice(0), ['0 to 4'])
+  send(0, LEARNER)
+  await pass(0)
+  assert.deepEqual(done, ['0 to 4'])
+})
+
+test('snapshots for learners hurry when that for a voter waits behind them', async () => {
+  const { done, send, pass } = openSender()
+  send(0, LEARNER)
+  send(1, LEARNER)
+  await pass(0)
+  send(2, 2)
+  await pass(1)
+  assert.ok(done.includes('2 to 2'))
+})
+
+test('a snapshot that waits for the pace comes to its end when the node stops', async () => {
+  const { pace, done, send, pass } = openSender()
+  send(0, LEARNER)
+  await pass(0)
+  pace.stop()
+  await pass(0)
+  assert.deepEqual(done, ['0 to 4'])
 })
