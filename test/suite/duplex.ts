@@ -108,7 +108,7 @@ function carrying(create: DuplexFixture): void {
     await service.ended()
   })
 
-  it('frames of any size come as they were written, empty ones too', async (context) => {
+  it('frames of any size come as they were written, empty ones and those in pieces too', async (context) => {
     const service = new Side((frame, { stream }) => stream?.write(frame))
     const open = await create(context, new Map([['echo', service.open]]))
     const caller = new Side()
@@ -116,8 +116,10 @@ function carrying(create: DuplexFixture): void {
     const sizes = [0, 1, 262_144, 0, 266_235, 266_236, 266_237, 7, 4 * 1024 * 1024, 532_472, 16_384]
     const frames = sizes.map((size, ordinal) => Buffer.alloc(size, `${ordinal}: `))
     for (const frame of frames) stream.write(frame)
-    await caller.until(() => caller.frames.length === frames.length)
-    for (const [ordinal, frame] of frames.entries()) assert.ok(caller.frames[ordinal]?.equals(frame), `the frame of ${frame.length} bytes`)
+    for (const frame of frames) stream.write([frame.subarray(0, 5), frame.subarray(5, 10_000), frame.subarray(10_000)])
+    await caller.until(() => caller.frames.length === 2 * frames.length)
+    for (const [ordinal, frame] of [...frames, ...frames].entries())
+      assert.ok(caller.frames[ordinal]?.equals(frame), `the frame of ${frame.length} bytes`)
     stream.end()
   })
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How replicas reach each other: frames by class of traffic, and snapshots beside them (M3, R38). It may lose, delay and repeat
 // frames, and reorder those of different classes; it never alters one, and never delivers one to another incarnation of a node (M4).
+import type { Gathered } from '../binary/gathered.ts'
 
 /** A node's number in its cluster, from 1. */
 export type NodeId = number
@@ -24,7 +25,7 @@ export interface TransportHandler {
 export interface PeerTransport {
   start(handler: TransportHandler): Promise<void>
   /** Never waits and never throws: what does not fit into the bounded queue of that class is dropped, and reported. */
-  send(to: NodeId, traffic: TrafficClass, frame: Buffer): void
+  send(to: NodeId, traffic: TrafficClass, frame: Gathered): void
   /** Resolves when the peer has taken all of it, that is when its `onSnapshot` has resolved. Rejects when it has not. */
   sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void>
   /** Where nodes are reached, from now on. A node that is not named is no longer connected to. */

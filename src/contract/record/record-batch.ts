@@ -410,10 +410,10 @@ export class RecordBatchBuilder {
     const last = this.#at + end - start
     source.copy(bytes, this.#at, start, end)
     for (let at = this.#at; at < last; ) {
-      bytes.writeUInt16BE(topic, at + 4)
-      bytes.writeUInt32BE(bytes.readUInt32BE(at + 8) + shift, at + 8)
-      this.#note(bytes.readUInt16BE(at + 6))
-      const length = bytes.readUInt32BE(at)
+      setUint16(bytes, at + 4, topic)
+      setUint32(bytes, at + 8, getUint32(bytes, at + 8) + shift)
+      this.#note(getUint16(bytes, at + 6))
+      const length = getUint32(bytes, at)
       assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'records that are copied lie one after the other')
       this.#recordCount += positionsAt(bytes, at)
       at += length

@@ -5,11 +5,13 @@
 //   answer  := log u32 | number u64 | kind u8 | position u64                    the position is 0 but for 'appended'
 //
 // A frame holds one request, or any number of answers. All integers are big-endian. Who writes is known from the connection.
+
 import { readUint64, writeUint64 } from '#base/binary/bytes'
+import { behindHeader, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
-import { RecordBatch } from '#contract/record/record-batch'
+import { ENTRY_ROOM_BYTES, RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.ts'
 
 const REQUEST_HEADER_BYTES = 28
@@ -43,27 +45,25 @@ const OUTCOMES: readonly NumberedOutcome[] = [
 
 const APPENDED = 0
 
-export function encodeRequest(log: LogId, { boot, number, lowest }: Omit<AppendNumber, 'node'>, batch: RecordBatch): Buffer {
-  const bytes = Buffer.allocUnsafe(REQUEST_HEADER_BYTES + batch.bytes.length)
+export function encodeRequest(log: LogId, { boot, number, lowest }: Omit<AppendNumber, 'node'>, batch: RecordBatch): Gathered {
+  const writer = behindHeader(REQUEST_HEADER_BYTES, batch.bytes)
+  const bytes = writer.small
   bytes.writeUInt32BE(log, 0)
   writeUint64(bytes, boot, 4)
   writeUint64(bytes, number, 12)
   writeUint64(bytes, lowest, 20)
-  batch.bytes.copy(bytes, REQUEST_HEADER_BYTES)
-  return bytes
+  return writer.finish()
 }
 
-/** Throws dataDamaged and dataVersion. The batch has memory of its own: the log keeps it for long. */
+/** Throws dataDamaged and dataVersion. The batch has memory of its own, with room for the rest of its entry: the log keeps it for long. */
 export function decodeRequest(frame: Buffer): AppendRequest {
   if (frame.length < REQUEST_HEADER_BYTES) throw damaged()
-  const bytes = Buffer.allocUnsafeSlow(frame.length - REQUEST_HEADER_BYTES)
-  frame.copy(bytes, 0, REQUEST_HEADER_BYTES)
   return {
     log: frame.readUInt32BE(0),
     boot: readUint64(frame, 4),
     number: readUint64(frame, 12),
     lowest: readUint64(frame, 20),
-    batch: RecordBatch.parse(bytes),
+    batch: RecordBatch.parse(frame.subarray(REQUEST_HEADER_BYTES)).copy(ENTRY_ROOM_BYTES),
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Another node that has subscribers for what clients publish here and nobody stores.
+import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
@@ -29,7 +30,7 @@ export class PassingTarget implements DuplexListener {
   readonly #wanted = new WantedPart()
   readonly #dropped: Counter
   readonly #onEnd: (target: PassingTarget) => void
-  #queue: Buffer[] = []
+  #queue: Gathered[] = []
   #queueBytes = 0
   #isFull = false
   /** A batch was passed since the last probe. */
@@ -99,8 +100,8 @@ export class PassingTarget implements DuplexListener {
     this.#isFull = false
     let sent = 0
     while (!this.#isFull && sent < this.#queue.length) {
-      const frame = this.#queue[sent++] as Buffer
-      this.#queueBytes -= frame.length
+      const frame = this.#queue[sent++] as Gathered
+      this.#queueBytes -= byteCountOf(frame)
       this.#isFull = !this.#stream.write(frame)
     }
     this.#queue = this.#queue.slice(sent)
@@ -112,11 +113,11 @@ export class PassingTarget implements DuplexListener {
   }
 
   /** Behind all that waits. */
-  #send(frame: Buffer): void {
+  #send(frame: Gathered): void {
     if (!this.#isFull) this.#isFull = !this.#stream.write(frame)
     else {
       this.#queue.push(frame)
-      this.#queueBytes += frame.length
+      this.#queueBytes += byteCountOf(frame)
     }
   }
 

@@ -11,6 +11,7 @@
 //
 // The node that passes sends its probes and echoes behind all batches that it has passed before. The other one sends an echo when it has committed those batches.
 // All integers are big-endian.
+import { behindHeader, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
@@ -82,13 +83,13 @@ function decodeProbing(frame: Buffer): Probing | undefined {
   return { kind: frame[0] === KIND.probe ? 'probe' : 'echo', number: frame.readUIntBE(1, PROBE_NUMBER_BYTES) }
 }
 
-export function encodeBatch(log: LogId, batch: RecordBatch): Buffer {
-  const bytes = Buffer.allocUnsafe(HEADER_BYTES + batch.bytes.length)
-  batch.bytes.copy(bytes, writeHeader(bytes, KIND.batch, log))
-  return bytes
+export function encodeBatch(log: LogId, batch: RecordBatch): Gathered {
+  const writer = behindHeader(HEADER_BYTES, batch.bytes)
+  writeHeader(writer.small, KIND.batch, log)
+  return writer.finish()
 }
 
-/** Throws dataDamaged and dataVersion. A batch has memory of its own: its log keeps it for a while. */
+/** Throws dataDamaged and dataVersion. A batch that its log keeps for readers has memory of its own; one of QoS 0 is part of the frame. */
 export function decodePassed(frame: Buffer): Passed {
   const probing = decodeProbing(frame)
   if (probing !== undefined) return probing
@@ -96,9 +97,8 @@ export function decodePassed(frame: Buffer): Passed {
   const number = frame.readUInt32BE(1)
   if (frame[0] === KIND.wanted) return { kind: 'wanted', change: number }
   if (frame[0] !== KIND.batch) throw damaged()
-  const bytes = Buffer.allocUnsafeSlow(frame.length - HEADER_BYTES)
-  frame.copy(bytes, 0, HEADER_BYTES)
-  return { kind: 'batch', log: number, batch: RecordBatch.parse(bytes) }
+  const batch = RecordBatch.parse(frame.subarray(HEADER_BYTES))
+  return { kind: 'batch', log: number, batch: batch.qosMax > 0 ? batch.copy() : batch }
 }
 
 function writeHeader(bytes: Buffer, kind: number, number: number): number {

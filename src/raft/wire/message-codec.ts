@@ -6,7 +6,9 @@
 // message  := kind u8 | group uint | fields of the kind, in the order in which they are written below
 // snapshot := version u8 | group uint | offer
 // Kinds are never given to anything else. Another order of fields, or another field, is another version.
-import { assert, assertNever } from '#base/assert'
+
+import { assertNever } from '#base/assert'
+import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendResponse, ConfState, Entry, EntryKind, Message, NodeId, SnapshotOffer } from '../core/message.ts'
@@ -41,7 +43,7 @@ const REFUSALS: readonly PeerRefusal[] = ['notLeader', 'overLimit', 'stopping']
 /** The number of an outcome that is no refusal; those are 1 and more. */
 const DONE = 0
 
-export function encodeFrame(messages: readonly PeerMessage[]): Buffer {
+export function encodeFrame(messages: readonly PeerMessage[]): Gathered {
   return encode((sink) => {
     sink.uint8(VERSION)
     for (const message of messages) putPeerMessage(sink, message)
@@ -57,12 +59,13 @@ export function decodeFrame(frame: Buffer, from: NodeId, to: NodeId): readonly P
 }
 
 export function encodeSnapshotHeader({ group, offer }: SnapshotHeader): Buffer {
-  return encode((sink) => {
+  const header = encode((sink) => {
     sink.uint8(VERSION)
     sink.uint(group)
     sink.uint(offer.term)
     putOffer(sink, offer)
   })
+  return asOneBuffer(header)
 }
 
 /** Throws as `decodeFrame` does. */
@@ -74,14 +77,12 @@ export function decodeSnapshotHeader(header: Buffer, from: NodeId, to: NodeId): 
   return { group, offer }
 }
 
-function encode(put: (sink: WireSink) => void): Buffer {
+function encode(put: (sink: WireSink) => void): Gathered {
   const counter = new WireCounter()
   put(counter)
-  const bytes = Buffer.allocUnsafe(counter.size)
-  const writer = new WireWriter(bytes)
+  const writer = new WireWriter(counter.size)
   put(writer)
-  assert(writer.isFull, 'a frame has the size that was counted')
-  return bytes
+  return writer.finish()
 }
 
 function openFrame(frame: Buffer): WireReader {

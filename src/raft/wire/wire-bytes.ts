@@ -3,7 +3,9 @@
 // into a counter first, then into a buffer of exactly that size.
 //
 // uint := LEB128, seven bits a byte, the lowest first, at most 2^53 - 1 | bytes := length uint, then as many | list := count uint, then as many
+
 import { assert } from '#base/assert'
+import { copiedCountOf, GatherWriter } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
@@ -17,6 +19,7 @@ export interface WireSink {
 const SEVEN_BITS = 0x80
 
 export class WireCounter implements WireSink {
+  /** Without the large values, which are not copied. */
   size = 0
 
   uint8(): void {
@@ -35,40 +38,29 @@ export class WireCounter implements WireSink {
 
   bytes(value: Buffer): void {
     this.uint(value.length)
-    this.size += value.length
+    this.size += copiedCountOf(value)
   }
 }
 
-export class WireWriter implements WireSink {
-  readonly #into: Buffer
-  #at = 0
-
-  constructor(into: Buffer) {
-    this.#into = into
-  }
-
-  get isFull(): boolean {
-    return this.#at === this.#into.length
-  }
-
+export class WireWriter extends GatherWriter implements WireSink {
   uint8(value: number): void {
-    this.#at = this.#into.writeUInt8(value, this.#at)
+    this.at = this.small.writeUInt8(value, this.at)
   }
 
   uint32(value: number): void {
-    this.#at = this.#into.writeUInt32BE(value, this.#at)
+    this.at = this.small.writeUInt32BE(value, this.at)
   }
 
   uint(value: number): void {
     let rest = value
     // Above 2^31 the bit operators would cut it short.
-    for (; rest >= SEVEN_BITS; rest = Math.floor(rest / SEVEN_BITS)) this.#into[this.#at++] = (rest % SEVEN_BITS) | SEVEN_BITS
-    this.#into[this.#at++] = rest
+    for (; rest >= SEVEN_BITS; rest = Math.floor(rest / SEVEN_BITS)) this.small[this.at++] = (rest % SEVEN_BITS) | SEVEN_BITS
+    this.small[this.at++] = rest
   }
 
   bytes(value: Buffer): void {
     this.uint(value.length)
-    this.#at += value.copy(this.#into, this.#at)
+    this.add(value)
   }
 }
 

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // One class of frames to one peer: a bounded queue, and a stream that is opened again whenever it breaks. The connection is its own, so that
 // nothing of another class is ever ahead of a frame in a socket (R17).
+
 import { must } from '#base/assert'
+import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -31,7 +33,7 @@ export class FrameSender {
   readonly #clock: Clock
   readonly #backoff: Backoff
   readonly #options: FrameSenderOptions
-  #queue: Buffer[] = []
+  #queue: Gathered[] = []
   #queuedBytes = 0
   #writtenBytes = 0
   #isFlushing = false
@@ -52,13 +54,14 @@ export class FrameSender {
   }
 
   /** A frame is dropped when there is no room for it; however large, it is taken when nothing else waits. */
-  send(frame: Buffer): void {
-    if (this.#queuedBytes > 0 && this.#queuedBytes + frame.length > this.#options.queueBytesMax) {
+  send(frame: Gathered): void {
+    const bytes = byteCountOf(frame)
+    if (this.#queuedBytes > 0 && this.#queuedBytes + bytes > this.#options.queueBytesMax) {
       this.#options.onLoss()
       return
     }
     this.#queue.push(frame)
-    this.#queuedBytes += frame.length
+    this.#queuedBytes += bytes
     if (this.#stream === undefined || this.#isFlushing) return
     this.#isFlushing = true
     this.#clock.endOfTurn(() => this.#flush())
@@ -131,8 +134,9 @@ export class FrameSender {
     const stream = this.#stream
     while (stream !== undefined && this.#queue.length > 0 && this.#writtenBytes < WRITTEN_BYTES_MAX) {
       const message = encodeFrames(this.#take())
-      this.#writtenBytes += message.length
-      stream.write(message, () => this.#written(stream, message.length))
+      const bytes = byteCountOf(message)
+      this.#writtenBytes += bytes
+      stream.write(message, () => this.#written(stream, bytes))
     }
   }
 
@@ -143,10 +147,10 @@ export class FrameSender {
   }
 
   /** Frames from the front of the queue for one message, at least one. */
-  #take(): readonly Buffer[] {
+  #take(): readonly Gathered[] {
     let count = 0
     let bytes = 0
-    do bytes += must(this.#queue[count++], 'the queue is not empty').length
+    do bytes += byteCountOf(must(this.#queue[count++], 'the queue is not empty'))
     while (count < this.#queue.length && bytes < MESSAGE_BYTES)
     this.#queuedBytes -= bytes
     return this.#queue.splice(0, count)

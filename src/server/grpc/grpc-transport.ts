@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The transport of consensus: a connection for each peer and class of traffic, and one for each snapshot (M3). It is the port's
 // implementation; what carries the bytes is in frame-sender.ts and snapshot-stream.ts.
+
 import { Metadata } from '@grpc/grpc-js'
 import { assert } from '#base/assert'
+import type { Gathered } from '#base/binary/gathered'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
@@ -58,7 +60,7 @@ export class GrpcTransport implements PeerTransport {
     return Promise.resolve()
   }
 
-  send(to: NodeId, traffic: TrafficClass, frame: Buffer): void {
+  send(to: NodeId, traffic: TrafficClass, frame: Gathered): void {
     const peer = this.#peers.get(to)
     if (peer === undefined) this.#handler?.onUnreachable(to)
     else peer.senders[traffic].send(frame)

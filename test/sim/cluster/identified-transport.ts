@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes that look at each other's identity before they talk (R35): production's identity file, its book of known disks and its registry decide, on the
 // simulated network. A hello goes before every frame, in the place of the handshake of a connection; who proves it, is left out.
+
 import { must } from '#base/assert'
+import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import type { Component } from '#base/component'
 import { loadConfig } from '#base/config/load'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -59,8 +61,8 @@ export class IdentifiedTransport implements PeerTransport {
     })
   }
 
-  send(to: NodeId, traffic: TrafficClass, frame: Buffer): void {
-    this.#inner.send(to, traffic, this.#introduced(to, frame))
+  send(to: NodeId, traffic: TrafficClass, frame: Gathered): void {
+    this.#inner.send(to, traffic, this.#introduced(to, asOneBuffer(frame)))
   }
 
   sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The network between the nodes of a cluster: the PeerTransport port of each process, and what is done to the ways between them.
+import { asOneBuffer } from '#base/binary/gathered'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
 import type { Life } from '../life.ts'
 import type { SimRandom } from '../random.ts'
@@ -50,7 +51,7 @@ export class PeerNetwork implements LinkSurroundings {
       },
       send: (to, traffic, frame) => {
         if (!life.alive || stopped || !isKnown(to)) return
-        this.#link(life.node, to, traffic).send(life, frame)
+        this.#link(life.node, to, traffic).send(life, asOneBuffer(frame))
       },
       sendSnapshot: (to, header, chunks) => life.guard(this.#sendSnapshot(life, to, header, chunks)),
       setPeers: (named) => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Three hosts of one group each in one process: a transport that the test can cut, clocks that the test ticks, and disks that remember.
+import { asOneBuffer } from '#base/binary/gathered'
 import type { PeerTransport, TransportHandler } from '../../../src/base/port/peer-transport.ts'
 import type { NodeId } from '../../../src/raft/core/message.ts'
 import type { GroupDriver } from '../../../src/raft/group.ts'
@@ -19,7 +20,7 @@ export class Wire {
         this.#handlers.set(node, handler)
       },
       send: (to, _traffic, frame) => {
-        setImmediate(() => this.#deliver(node, to, frame))
+        setImmediate(() => this.#deliver(node, to, asOneBuffer(frame)))
       },
       sendSnapshot: async (to, header, chunks) => {
         const handler = this.#handlers.get(to)

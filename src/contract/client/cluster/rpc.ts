@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls between nodes, as bytes: a service is a name and what answers its methods, a call is `service/method`. Who calls has been
 // authenticated, and belongs to the same cluster, before a handler sees anything of it. What the bytes mean is between client and service.
+import type { Gathered } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
 
@@ -37,7 +38,7 @@ export interface RpcDuplex {
    * Queues a frame, which must not change afterwards. The caller may write before the connection stands: nothing is lost or overtaken.
    * False: enough is queued, go on after `onDrain`, or the stream is over. Throws `tooLarge` for a frame that no node takes.
    */
-  write(frame: Buffer): boolean
+  write(frame: Gathered): boolean
   /** The last call, which may come twice: the other side is told what was written, then the end, or the error. This side is told nothing more. */
   end(error?: PlatformError): void
   /** No frame is told until `resume`. The other side can write some megabytes more before it has to wait. */

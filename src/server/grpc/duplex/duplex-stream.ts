@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One side of a two-way stream: the same for who calls and who serves, and for the caller already before its connection stands.
+import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -64,13 +65,11 @@ export class DuplexStream implements RpcDuplex {
     this.#tellEnd(error)
   }
 
-  write(frame: Buffer): boolean {
+  write(frame: Gathered): boolean {
     if (this.#isOver) return false
-    if (frame.length > this.#frameBytesMax)
-      throw new PlatformError(
-        ERROR_CODES.tooLarge,
-        `a frame of ${frame.length} bytes is larger than the ${this.#frameBytesMax} that nodes take`,
-      )
+    const bytes = byteCountOf(frame)
+    if (bytes > this.#frameBytesMax)
+      throw new PlatformError(ERROR_CODES.tooLarge, `a frame of ${bytes} bytes is larger than the ${this.#frameBytesMax} that nodes take`)
     this.#packer.add(frame)
     this.#flushLater()
     this.#isFull ||= this.#packer.bytes >= WAITING_BYTES_MAX

@@ -5,7 +5,10 @@
 //   element  = header, bytes         header: 32 bits, big-endian: the kind in the upper 2, the count of bytes in the others
 //   frame    = part* last            elements of kind 1 and 0; only frames that do not fit into a message have parts
 //   end      = code, text            kind 2, the last of the stream: 16 bits, the number of the error or 0, and its message in UTF-8
+
 import { must } from '#base/assert'
+import { setUint32 } from '#base/binary/bytes'
+import { asOneBuffer, behindHeader, byteCountOf, copiedCountOf, type Gathered, GatherWriter } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { malformed } from '../wire/proto-bytes.ts'
@@ -21,10 +24,9 @@ const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /** Frames that wait, in order, and the end behind them. */
 export class FramePacker {
-  readonly #frames: Buffer[] = []
-  /** The first frame that waits, and how much of it has gone in parts. */
+  readonly #frames: Gathered[] = []
+  /** The first frame that waits. */
   #first = 0
-  #gone = 0
   #end: Buffer | undefined
   #bytes = 0
 
@@ -33,9 +35,9 @@ export class FramePacker {
     return this.#bytes
   }
 
-  add(frame: Buffer): void {
+  add(frame: Gathered): void {
     this.#frames.push(frame)
-    this.#bytes += HEADER_BYTES + frame.length
+    this.#bytes += HEADER_BYTES + byteCountOf(frame)
   }
 
   end(error: PlatformError | undefined): void {
@@ -46,46 +48,48 @@ export class FramePacker {
 
   clear(): void {
     this.#frames.length = 0
-    this.#first = this.#gone = this.#bytes = 0
+    this.#first = this.#bytes = 0
   }
 
   /** The next message; undefined when nothing waits. */
-  take(): Buffer | undefined {
+  take(): Gathered | undefined {
     const frame = this.#frames[this.#first]
     if (frame === undefined) {
       const end = this.#end
       this.#end = undefined
       return end
     }
-    return HEADER_BYTES + frame.length - this.#gone > MESSAGE_BYTES ? this.#takePart(frame) : this.#takeFrames()
+    return HEADER_BYTES + byteCountOf(frame) > MESSAGE_BYTES ? this.#takePart(asOneBuffer(frame)) : this.#takeFrames()
   }
 
-  #takePart(frame: Buffer): Buffer {
-    const message = Buffer.allocUnsafe(MESSAGE_BYTES)
+  /** The rest of the frame waits in its place. */
+  #takePart(frame: Buffer): Gathered {
     const length = MESSAGE_BYTES - HEADER_BYTES
-    message.writeUInt32BE(PART + length)
-    frame.copy(message, HEADER_BYTES, this.#gone, this.#gone + length)
-    this.#gone += length
+    const writer = behindHeader(HEADER_BYTES, frame.subarray(0, length))
+    setUint32(writer.small, 0, PART + length)
+    this.#frames[this.#first] = frame.subarray(length)
     this.#bytes -= length
-    return message
+    return writer.finish()
   }
 
-  #takeFrames(): Buffer {
+  #takeFrames(): Gathered {
     const frames = this.#frames
-    let size = -this.#gone
+    let size = 0
+    let smallBytes = 0
     let next = this.#first
     for (; next < frames.length; next++) {
-      const withNext = size + HEADER_BYTES + must(frames[next], 'a frame waits').length
+      const frame = must(frames[next], 'a frame waits')
+      const withNext = size + HEADER_BYTES + byteCountOf(frame)
       if (withNext > MESSAGE_BYTES) break
       size = withNext
+      smallBytes += HEADER_BYTES + copiedCountOf(frame)
     }
-    const message = Buffer.allocUnsafe(size)
-    let at = 0
+    const writer = new GatherWriter(smallBytes)
     for (let index = this.#first; index < next; index++) {
       const frame = must(frames[index], 'a frame waits')
-      at = message.writeUInt32BE(frame.length - this.#gone, at)
-      at += frame.copy(message, at, this.#gone)
-      this.#gone = 0
+      setUint32(writer.small, writer.at, byteCountOf(frame))
+      writer.at += HEADER_BYTES
+      writer.add(frame)
       frames[index] = NO_BYTES
     }
     this.#bytes -= size
@@ -94,7 +98,7 @@ export class FramePacker {
       frames.splice(0, next)
       this.#first = 0
     } else this.#first = next
-    return message
+    return writer.finish()
   }
 }
 

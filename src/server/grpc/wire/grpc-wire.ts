@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A call of gRPC as a wire.
+
 import { type ClientDuplexStream, status as GRPC, Metadata, type StatusObject } from '@grpc/grpc-js'
+import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { ServerCall } from '../grpc-call.ts'
 import { CallFailure } from './status.ts'
@@ -21,8 +23,8 @@ class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> imp
     this.call.once('end', () => this.takeListener()?.onEnd())
   }
 
-  write(message: Buffer, written: () => void): void {
-    this.call.write(message, (error?: Error | null) => error == null && written())
+  write(message: Gathered, written: () => void): void {
+    this.call.write(asOneBuffer(message), (error?: Error | null) => error == null && written())
   }
 
   pause(): void {

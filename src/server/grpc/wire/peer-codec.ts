@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages of src/contract/proto/peer.proto as bytes. Written by hand, so that frames are copied once on the way out and not at all on
+// The messages of src/contract/proto/peer.proto as bytes. Written by hand, so that large frames are not copied, on the way out or on
 // the way in. Decoders throw `invalid`; fields that they do not know they pass over, as a newer version may send them.
+
 import { crc32c } from '#base/binary/crc32c'
+import { byteCountOf, copiedCountOf, type Gathered, GatherWriter } from '#base/binary/gathered'
 import { varintBytes } from '#base/binary/varint'
 import { fixed32Field, lengthPrefix, malformed, readFields, varintField, writeLengthPrefix } from './proto-bytes.ts'
 import type { ProtocolRange } from './protocol-version.ts'
@@ -39,17 +41,16 @@ const FRAME = 1
 /** In a hello. */
 const NUMBER = 11
 
-/** All frames in one message: one allocation, one copy. */
-export function encodeFrames(frames: readonly Buffer[]): Buffer {
-  let size = 0
-  for (const frame of frames) size += 1 + varintBytes(frame.length) + frame.length
-  const message = Buffer.allocUnsafe(size)
-  let at = 0
+/** All frames in one message. */
+export function encodeFrames(frames: readonly Gathered[]): Gathered {
+  let smallBytes = 0
+  for (const frame of frames) smallBytes += 1 + varintBytes(byteCountOf(frame)) + copiedCountOf(frame)
+  const writer = new GatherWriter(smallBytes)
   for (const frame of frames) {
-    at = writeLengthPrefix(message, FRAME, frame.length, at)
-    at += frame.copy(message, at)
+    writer.at = writeLengthPrefix(writer.small, FRAME, byteCountOf(frame), writer.at)
+    writer.add(frame)
   }
-  return message
+  return writer.finish()
 }
 
 /** Slices of the message. */

@@ -7,6 +7,8 @@
 //   element  = header, bytes                   header: 32 bits, big-endian: the kind in the upper 3, the count of bytes in the others
 //
 // The bytes of `room` are 32 bits: how many more bytes of messages the reader has taken. Those of `failure` are an outcome (status.ts).
+import { setUint32 } from '#base/binary/bytes'
+import { behindHeader, byteCountOf, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
@@ -24,17 +26,10 @@ const LENGTH = 2 ** KIND_SHIFT - 1
 export const encodeGreeting = (ticket: Buffer, call: string): Buffer =>
   Buffer.concat([Buffer.of(MARK), ticket, Buffer.of(Buffer.byteLength(call)), Buffer.from(call)])
 
-/** The header of an element of `length` bytes, with room for `roomBytes` of them behind it. */
-export function encodeHeader(kind: number, length: number, roomBytes = 0): Buffer {
-  const header = Buffer.allocUnsafe(HEADER_BYTES + roomBytes)
-  header.writeUInt32BE(kind * 2 ** KIND_SHIFT + length)
-  return header
-}
-
-export function encodeElement(kind: number, bytes: Buffer): Buffer {
-  const element = encodeHeader(kind, bytes.length, bytes.length)
-  element.set(bytes, HEADER_BYTES)
-  return element
+export function encodeElement(kind: number, bytes: Gathered): Gathered {
+  const writer = behindHeader(HEADER_BYTES, bytes)
+  setUint32(writer.small, 0, kind * 2 ** KIND_SHIFT + byteCountOf(bytes))
+  return writer.finish()
 }
 
 /** Finds the elements in what a socket brings. One that lies within a chunk is a slice of it; any other is copied once. */

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // A wire on a socket of its own. The socket is read also while its listener pauses, so that a node that has fallen silent is always noticed; what bounds the messages
 // that wait is the room which the reader reports.
+
 import type { Socket } from 'node:net'
+import { byteCountOf, type Gathered, isOnePiece } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import { NO_BYTES } from '../grpc-call.ts'
 import { WINDOW_BYTES } from '../grpc-options.ts'
 import { malformed } from './proto-bytes.ts'
-import { ElementReader, encodeElement, encodeHeader, KIND } from './socket-codec.ts'
+import { ElementReader, encodeElement, KIND } from './socket-codec.ts'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
 import type { CallerWire, ServedWire, WireListener } from './wire.ts'
 
 /** Each side says something between two looks. Looks are counted, not time: a pause of this process is no silence of the other one. */
 const LOOK_MS = 1_000
 const SILENT_LOOKS_MAX = 4
-/** A larger message is written beside its header, not copied behind it. */
-const COPIED_BYTES_MAX = 4_000
 const ROOM_BYTES = 4
 /** Room is reported when it is so much, and at each look. */
 const REPORTED_BYTES = WINDOW_BYTES / 4
@@ -73,23 +73,14 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#socket.on('data', this.#read).resume()
   }
 
-  write(message: Buffer, written: () => void): void {
-    const socket = this.#socket
-    if (!socket.writable) return
-    this.#unreportedBytes += message.length
+  write(message: Gathered, written: () => void): void {
+    this.#unreportedBytes += byteCountOf(message)
     const left = (error?: Error | null): void => {
       if (error != null) return
       if (this.#unreportedBytes < WINDOW_BYTES) written()
       else this.#held.push(written)
     }
-    if (message.length <= COPIED_BYTES_MAX) {
-      socket.write(encodeElement(KIND.message, message), left)
-      return
-    }
-    socket.cork()
-    socket.write(encodeHeader(KIND.message, message.length))
-    socket.write(message, left)
-    socket.uncork()
+    this.#say(KIND.message, message, left)
   }
 
   pause(): void {
@@ -125,8 +116,18 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#socket.off('data', this.#read).resume().end()
   }
 
-  #say(kind: number, bytes: Buffer): void {
-    if (this.#socket.writable) this.#socket.write(encodeElement(kind, bytes))
+  /** All pieces leave in one system call. */
+  #say(kind: number, bytes: Gathered, left?: (error?: Error | null) => void): void {
+    const socket = this.#socket
+    if (!socket.writable) return
+    const element = encodeElement(kind, bytes)
+    if (isOnePiece(element)) {
+      socket.write(element, left)
+      return
+    }
+    socket.cork()
+    for (let at = 0; at < element.length; at++) socket.write(element[at] as Buffer, at === element.length - 1 ? left : undefined)
+    socket.uncork()
   }
 
   #break(error: PlatformError): void {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What carries the messages of a stream that lasts, both ways and in order: a socket of its own, or a call of gRPC where a node cannot be reached that way (D-148).
+import type { Gathered } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 
 export interface WireListener {
@@ -17,7 +18,7 @@ export interface Wire {
   /** To be called once, in the job that got the wire. The listener is told nothing within a call of the wire, and at most one of `onEnd` and `onBreak`. */
   listen(listener: WireListener): void
   /** `written` is called when the message has left and the reader has room for more; never, if the wire breaks before. */
-  write(message: Buffer, written: () => void): void
+  write(message: Gathered, written: () => void): void
   /** No message is told until `resume`. A break is. */
   pause(): void
   resume(): void

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One side of a simulated two-way stream, in the process that it belongs to.
+import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
@@ -80,14 +81,14 @@ export class DuplexSide implements RpcDuplex {
     this.#ping()
   }
 
-  write(frame: Buffer): boolean {
+  write(frame: Gathered): boolean {
     if (this.#isOver) return false
     if (this.#options.breaks()) {
       this.#reset()
       return false
     }
     this.#ahead++
-    this.#send(frame)
+    this.#send(asOneBuffer(frame))
     this.#isFull ||= this.#ahead >= this.#options.windowFrames()
     return !this.#isFull
   }

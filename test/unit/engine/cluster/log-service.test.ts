@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
+import { asOneBuffer } from '#base/binary/gathered'
 import { RecordBatchBuilder } from '#contract/record/record-batch'
 import { WRITE_STREAM } from '../../../../src/engine/cluster/append-stream.ts'
 import { decodeAnswers, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
@@ -17,7 +19,7 @@ test('a node that does not know a log yet sends the writer to another one, and d
   const writer = open(stream as never, { nodeId: 2, bootEpoch: 1 })
   const builder = new RecordBatchBuilder(256)
   builder.append(builder.topic('t'), 1, 1, 0, -1, Buffer.alloc(0), Buffer.from('x'), 0, 1)
-  writer.onMessage(encodeRequest(7, { boot: 1, number: 1, lowest: 1 }, builder.build()))
+  writer.onMessage(asOneBuffer(encodeRequest(7, { boot: 1, number: 1, lowest: 1 }, builder.build())))
   await null
   const [answer] = decodeAnswers(must(answers[0], 'it is answered'))
   assert.deepEqual(answer, { log: 7, number: 1, outcome: { kind: 'refused', reason: 'notLeader' } })

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Node 1 passes messages to node 2, over a stream whose frames move when the test says so.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import type { Metrics } from '#base/port/metrics'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
@@ -22,7 +24,8 @@ class Way implements RpcDuplex {
   readonly frames: Buffer[] = []
   hasRoom = true
 
-  write(frame: Buffer): boolean {
+  write(pieces: Gathered): boolean {
+    const frame = asOneBuffer(pieces)
     this.frames.push(frame)
     return this.hasRoom
   }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Frames of the messages between hosts: every message comes back as it was, and no bytes whatsoever do harm.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
+import { asOneBuffer, isOnePiece } from '#base/binary/gathered'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ConfState, Message } from '../../../../src/raft/core/message.ts'
@@ -100,11 +102,13 @@ function survives(decode: () => unknown): void {
   }
 }
 
+const frameOf = (messages: readonly PeerMessage[]): Buffer => asOneBuffer(encodeFrame(messages))
+
 describe('frames between hosts', () => {
   it('every message comes back as it was', () => {
     fc.assert(
       fc.property(fc.array(peerMessage, { maxLength: 8 }), (messages) => {
-        assert.deepEqual(decodeFrame(encodeFrame(messages), FROM, TO), messages)
+        assert.deepEqual(decodeFrame(frameOf(messages), FROM, TO), messages)
       }),
       { numRuns: 1000 },
     )
@@ -118,7 +122,7 @@ describe('frames between hosts', () => {
 
   it('sender and receiver are those of the connection, whatever the message said', () => {
     const spoken: PeerMessage = { kind: 'consensus', group: 1, message: { kind: 'timeoutNow', from: 77, to: 78, term: 1 } }
-    const [heard] = decodeFrame(encodeFrame([spoken]), FROM, TO)
+    const [heard] = decodeFrame(frameOf([spoken]), FROM, TO)
     assert.deepEqual(heard, { ...spoken, message: { ...spoken.message, from: FROM, to: TO } })
   })
 
@@ -135,11 +139,11 @@ describe('frames between hosts', () => {
       } as const
       return { kind: 'consensus', group: 0x1000 + ordinal, message: beat }
     })
-    assert.ok(encodeFrame(beats).length < 12_000)
+    assert.ok(frameOf(beats).length < 12_000)
   })
 
-  it('the data of entries are slices of the frame', () => {
-    const entry = { index: 1, term: 1, kind: 'normal', data: Buffer.alloc(1000, 1) } as const
+  it('the data of a large entry are not copied, on the way out or on the way in', () => {
+    const entry = { index: 1, term: 1, kind: 'normal', data: Buffer.alloc(10_000, 1) } as const
     const append = {
       kind: 'appendRequest',
       from: FROM,
@@ -150,7 +154,9 @@ describe('frames between hosts', () => {
       commit: 0,
       sequence: 1,
     } as const
-    const frame = encodeFrame([{ kind: 'consensus', group: 1, message: { ...append, entries: [entry] } }])
+    const pieces = encodeFrame([{ kind: 'consensus', group: 1, message: { ...append, entries: [entry] } }])
+    assert.ok(!isOnePiece(pieces) && pieces.includes(entry.data))
+    const frame = asOneBuffer(pieces)
     const [heard] = decodeFrame(frame, FROM, TO)
     assert.ok(heard?.kind === 'consensus' && heard.message.kind === 'appendRequest')
     assert.equal(heard.message.entries[0]?.data.buffer, frame.buffer)
@@ -163,7 +169,7 @@ describe('frames between hosts', () => {
         fc.nat(),
         fc.integer({ min: 1, max: 255 }),
         (messages, place, flip) => {
-          const frame = encodeFrame(messages)
+          const frame = frameOf(messages)
           const at = place % frame.length
           survives(() => decodeFrame(frame.subarray(0, at), FROM, TO))
           frame.writeUInt8((frame[at] as number) ^ flip, at)

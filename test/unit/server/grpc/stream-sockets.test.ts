@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Streams on sockets of their own: when they are used, who is let in, and what is read from them.
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { it, type TestContext } from 'node:test'
+import { asOneBuffer } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { NodeClock } from '#runtime'
-import { ElementReader, encodeElement, encodeGreeting, encodeHeader, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
+import { ElementReader, encodeElement, encodeGreeting, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
 import { BenchNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
@@ -85,6 +87,8 @@ it('a ticket that was shown before, a made-up one and half a greeting are refuse
   assert.equal(two.counts.get(SOCKET_STREAMS), 2)
 })
 
+const element = (kind: number, bytes: Buffer): Buffer => asOneBuffer(encodeElement(kind, bytes))
+
 it('elements are found wherever the chunks end', () => {
   const elements = [
     [KIND.message, 'first'],
@@ -92,20 +96,20 @@ it('elements are found wherever the chunks end', () => {
     [KIND.failure, 'the third one'],
     [KIND.end, ''],
   ] as const
-  const bytes = Buffer.concat(elements.map(([kind, words]) => encodeElement(kind, Buffer.from(words))))
+  const bytes = Buffer.concat(elements.map(([kind, words]) => element(kind, Buffer.from(words))))
   for (let size = 1; size <= bytes.length; size++) {
     const found: unknown[] = []
-    const reader = new ElementReader(13, (kind, element) => found.push([kind, element.toString()]))
+    const reader = new ElementReader(13, (kind, content) => found.push([kind, content.toString()]))
     for (let at = 0; at < bytes.length; at += size) assert.equal(reader.add(bytes.subarray(at, at + size)), undefined)
     assert.deepEqual(found, elements)
   }
 })
 
 for (const [what, bytes, code] of [
-  ['a message that is too large', encodeHeader(KIND.message, MIB + 1), ERROR_CODES.tooLarge],
-  ['an element of an unknown kind', encodeHeader(7, 0), ERROR_CODES.invalid],
-  ['a report of room without its number', encodeHeader(KIND.room, 0), ERROR_CODES.invalid],
-  ['more than there is room for', Buffer.concat(Array(10).fill(encodeElement(KIND.message, Buffer.alloc(MIB)))), ERROR_CODES.invalid],
+  ['a message that is too large', element(KIND.message, Buffer.alloc(MIB + 1)).subarray(0, HEADER_BYTES), ERROR_CODES.tooLarge],
+  ['an element of an unknown kind', element(7, Buffer.alloc(0)), ERROR_CODES.invalid],
+  ['a report of room without its number', element(KIND.room, Buffer.alloc(0)), ERROR_CODES.invalid],
+  ['more than there is room for', Buffer.concat(Array(10).fill(element(KIND.message, Buffer.alloc(MIB)))), ERROR_CODES.invalid],
 ] as const)
   it(`${what} breaks the wire of a reader that pauses`, async (context) => {
     const socket = connect(await listen(context, (writer) => writer.resume().write(bytes)), '127.0.0.1')

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The hand-written codec of peer.proto against protobufjs, and against bytes that no honest peer sends.
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import protobuf from 'protobufjs'
 import { crc32c } from '#base/binary/crc32c'
+import { asOneBuffer } from '#base/binary/gathered'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import {
@@ -65,7 +67,7 @@ const named = ({ protocol, isOperator, numbers, ...rest }: Hello): Record<string
 describe('codec of peer.proto', () => {
   it('writes what protobufjs writes, and the other way round', () => {
     fc.assert(fc.property(hello, (value) => compare('Hello', named(value), encodeHello(value))))
-    fc.assert(fc.property(fc.array(bytes(), { minLength: 1 }), (frame) => compare('Frames', { frame }, encodeFrames(frame))))
+    fc.assert(fc.property(fc.array(bytes(), { minLength: 1 }), (frame) => compare('Frames', { frame }, asOneBuffer(encodeFrames(frame)))))
     fc.assert(
       fc.property(bytes(), bytes(), (first, seal) => compare('Sealed', { hello: first, seal }, encodeSealed({ hello: first, seal }))),
     )
@@ -80,8 +82,8 @@ describe('codec of peer.proto', () => {
 
   it('reads what it has written; frames are slices of the message', () => {
     fc.assert(fc.property(hello, (value) => assert.deepEqual(decodeHello(encodeHello(value)), value)))
-    fc.assert(fc.property(fc.array(bytes()), (frames) => assert.deepEqual(decodeFrames(encodeFrames(frames)), frames)))
-    const message = encodeFrames([Buffer.alloc(100, 1), Buffer.alloc(0), Buffer.alloc(200, 2)])
+    fc.assert(fc.property(fc.array(bytes()), (frames) => assert.deepEqual(decodeFrames(asOneBuffer(encodeFrames(frames))), frames)))
+    const message = asOneBuffer(encodeFrames([Buffer.alloc(100, 1), Buffer.alloc(0), Buffer.alloc(20_000, 2)]))
     assert.ok(decodeFrames(message).every((frame) => frame.buffer === message.buffer))
     const data = Buffer.from('data')
     assert.deepEqual(decodeSnapshotPart(encodeSnapshotChunk(data)), { kind: 'chunk', data })
