@@ -76,13 +76,22 @@ export class LoadClient {
 
   /** Publishes with QoS 0: nothing answers. */
   publishUnanswered(messages: Iterable<LoadMessage>): void {
-    const encoded = Array.from(messages, ({ topic, payload }) => packet(0x30, Buffer.concat([text(topic), payload])))
-    this.#socket.write(Buffer.concat(encoded))
+    this.#socket.write(Buffer.concat(Array.from(messages, unnumbered)))
   }
 
   /** Publishes with QoS 1, and does not wait for acknowledgements. */
   publishAhead(messages: Iterable<LoadMessage>): void {
     this.#socket.write(Buffer.concat(Array.from(messages, (message) => this.#numbered(message, false))))
+  }
+
+  /** The packets of `count` copies of a message, for `write`: a load that makes its packets anew each time is slower than the server. */
+  prepare(message: LoadMessage, qos: 0 | 1, count: number): Buffer {
+    const encode = (): Buffer => (qos === 0 ? unnumbered(message) : this.#numbered(message, false))
+    return Buffer.concat(Array.from({ length: count }, encode))
+  }
+
+  write(packets: Buffer): void {
+    this.#socket.write(packets)
   }
 
   /** Publishes with QoS 1, `window` ahead of the acknowledgements; resolves when all are acknowledged. */
@@ -156,6 +165,7 @@ export class LoadClient {
   #onData(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     const acknowledgements: number[] = []
+    const receivedBefore = this.received
     let at = 0
     for (;;) {
       let length = 0
@@ -172,6 +182,7 @@ export class LoadClient {
       at = begin + length
     }
     this.#rest = bytes.subarray(at)
+    if (this.received > receivedBefore) this.lastAtMs = performance.now()
     if (acknowledgements.length > 0) this.#socket.write(Buffer.from(acknowledgements))
     this.#wake()
   }
@@ -182,7 +193,6 @@ export class LoadClient {
     if (type === TYPE.puback) this.acknowledged++
     else if (type === TYPE.publish) {
       if (this.received++ === 0) this.firstAtMs = performance.now()
-      this.lastAtMs = performance.now()
       if ((head & 0x06) === 0) return
       const id = begin + 2 + bytes.readUInt16BE(begin)
       acknowledgements.push(0x40, 2, bytes[id] as number, bytes[id + 1] as number)
@@ -204,6 +214,8 @@ const text = (words: string): Buffer => {
   const bytes = Buffer.from(words)
   return Buffer.concat([Buffer.from([bytes.length >> 8, bytes.length & 0xff]), bytes])
 }
+
+const unnumbered = ({ topic, payload }: LoadMessage): Buffer => packet(0x30, Buffer.concat([text(topic), payload]))
 
 function packet(head: number, body: Buffer): Buffer {
   const header = [head]

@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a message costs when its clients are served by the node itself, by one process beside it, and by two workers: processor time of all processes together, at a steady
-// rate and at full speed. The compositions run side by side and get their load in turn, so that a machine whose speed varies treats them alike.
+// What a second worker adds: the processor time of a message, of all processes together. Where it rises by at most 15 %, two workers with a core each carry 1.7 times the
+// messages of one. The compositions run side by side and get their load in turn, so that a machine whose speed varies treats them alike.
 //
-//   node dist/test/bench/workers.js [--rate 10000] [--seconds 1] [--rounds 5] [--warm 4] [PART-OF-A-NAME ...]
+//   one process                `workers = 1`: the node serves its clients itself
+//   one worker                 the node and one process that serves the clients. No setting gives this; it is a node and a broker without data, which is what a worker is
+//   two workers, same load     `workers = 2`, with the clients and messages of the lines above
+//   two workers, double load   `workers = 2`, with twice the clients and messages: each worker has the load of the one
 //
-// Parts of names choose among the compositions ("one process", "one broker", "two workers") and among the runs ("steady, QoS 0" to "full speed, QoS 1").
+//   node dist/test/bench/workers.js [--rate 10000] [--seconds 0.5] [--rounds 10] [--warm 20000] [PART-OF-A-NAME ...]
+//
+// Parts of names choose among the compositions, and among the runs ("steady, QoS 0" to "full speed, QoS 1").
+
 import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -12,84 +18,106 @@ import { parseArgs } from 'node:util'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
 import { metric, processorUs } from '../cluster/process-figures.ts'
 import { freePortsFrom, ServerProcess, type TestLife, temporaryDirectory } from '../cluster/server-process.ts'
-import { LoadClient, type LoadMessage } from './load-client.ts'
+import { LoadClient } from './load-client.ts'
 
+/** Of the single load. Each has a publisher, a topic and a subscriber. */
 const PAIRS = 20
 const PAYLOAD = Buffer.alloc(64, 'x')
+/** Messages that a publisher writes at once at full speed. Two such writes are under way. */
+const BURST = 500
+/** Packet ids that a publisher uses in turn: far more than are ever unanswered. */
+const PREPARED = 16 * BURST
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
+    // Of the single load.
     rate: { type: 'string', default: '10000' },
-    seconds: { type: 'string', default: '1' },
-    rounds: { type: 'string', default: '5' },
-    // Seconds until the code is compiled.
-    warm: { type: 'string', default: '4' },
+    seconds: { type: 'string', default: '0.5' },
+    rounds: { type: 'string', default: '10' },
+    // Lone messages for each process that serves clients, before anything is measured.
+    warm: { type: 'string', default: '20000' },
   },
 })
-const rate = Number(values.rate)
 
 interface Pair {
   readonly publisher: LoadClient
   readonly subscriber: LoadClient
-  readonly message: LoadMessage
+  /** PREPARED packets of one size. */
+  readonly packets: Buffer
   sent: number
 }
 
-type Load = (pairs: readonly Pair[], qos: 0 | 1, forMs: number) => Promise<void>
+type Load = (pairs: readonly Pair[], forMs: number) => Promise<void>
 
-function send(pair: Pair, qos: 0 | 1, count: number): void {
-  const messages = new Array<LoadMessage>(count).fill(pair.message)
-  pair.sent += count
-  if (qos === 0) pair.publisher.publishUnanswered(messages)
-  else pair.publisher.publishAhead(messages)
+function send(pair: Pair, count: number): void {
+  const size = pair.packets.length / PREPARED
+  const first = pair.sent % PREPARED
+  const fitting = Math.min(count, PREPARED - first)
+  pair.publisher.write(pair.packets.subarray(first * size, (first + fitting) * size))
+  pair.sent += fitting
+  if (fitting < count) send(pair, count - fitting)
 }
 
 /** One message at a time, from each publisher in turn. */
-const steady: Load = async (pairs, qos, forMs) => {
+const steady: Load = async (pairs, forMs) => {
+  const perMs = (Number(values.rate) / 1000) * (pairs.length / PAIRS)
   const beganMs = performance.now()
   for (let count = 0; performance.now() < beganMs + forMs; await sleep(1))
-    for (const due = ((performance.now() - beganMs) * rate) / 1000; count < due; count++) send(pairs[count % PAIRS] as Pair, qos, 1)
+    for (const due = (performance.now() - beganMs) * perMs; count < due; count++) send(pairs[count % pairs.length] as Pair, 1)
 }
 
-/** A publisher sends `count` messages, and the next ones when its subscriber lacks no more than `ahead`. */
-const windowed =
-  (count: number, ahead: number): Load =>
-  async (pairs, qos, forMs) => {
-    const endMs = performance.now() + forMs
-    const run = async (pair: Pair): Promise<void> => {
-      while (performance.now() < endMs) {
-        send(pair, qos, count)
-        await pair.subscriber.untilReceived(pair.sent - ahead)
-      }
+/** A publisher sends its next burst when its subscriber lacks no more than one. */
+const fullSpeed: Load = async (pairs, forMs) => {
+  const endMs = performance.now() + forMs
+  const run = async (pair: Pair): Promise<void> => {
+    while (performance.now() < endMs) {
+      send(pair, BURST)
+      await pair.subscriber.untilReceived(pair.sent - BURST)
     }
-    await Promise.all(pairs.map(run))
   }
+  await Promise.all(pairs.map(run))
+}
 
-const fullSpeed = windowed(500, 500)
-const oneByOne = windowed(1, 0)
+/**
+ * Each process spends seconds on compiling its code, which is no cost of messages. A function is compiled when it has run often enough, and at full speed those that run once
+ * for a batch take minutes to get there: lone messages do that sooner. Bursts come first, or code that was compiled for lone messages would be thrown away at the first one.
+ */
+async function warmUp(pairs: readonly Pair[], loneMessages: number): Promise<void> {
+  await fullSpeed(pairs, 2_000)
+  let sent = 0
+  const oneByOne = async (): Promise<void> => {
+    while (sent < loneMessages) {
+      const pair = pairs[sent++ % pairs.length] as Pair
+      send(pair, 1)
+      await pair.subscriber.untilReceived(pair.sent)
+    }
+  }
+  await Promise.all([oneByOne(), oneByOne(), oneByOne()])
+  await fullSpeed(pairs, 4_000)
+}
 
 /** Connections go to the workers in turn. In this order, half of the pairs have their two ends at different workers, as chance would have it. */
-async function connectPairs(port: number, qos: 0 | 1): Promise<readonly Pair[]> {
+async function connectPairs(port: number, qos: 0 | 1, count: number): Promise<readonly Pair[]> {
   const connect = async (name: string): Promise<readonly LoadClient[]> => {
     const clients: LoadClient[] = []
-    while (clients.length < PAIRS) clients.push(await LoadClient.connect(port, `${name}-${qos}-${clients.length}`, { clean: true }))
+    while (clients.length < count) clients.push(await LoadClient.connect(port, `${name}-${count}-${clients.length}`, { clean: true }))
     return clients
   }
   const [publishers, subscribers] = [await connect('publisher'), await connect('subscriber')]
-  const pairs = publishers.map((publisher, at) => ({
-    publisher,
-    subscriber: subscribers[at < PAIRS / 2 ? at : PAIRS - 1 - (at - PAIRS / 2)] as LoadClient,
-    message: { topic: `pair/${qos}/${at}`, payload: PAYLOAD },
-    sent: 0,
-  }))
-  await Promise.all(pairs.map(({ subscriber, message }) => subscriber.subscribe(message.topic, qos)))
-  return pairs
+  const pairUp = async (publisher: LoadClient, at: number): Promise<Pair> => {
+    const subscriber = subscribers[at < count / 2 ? at : count - 1 - (at - count / 2)] as LoadClient
+    const topic = `pair/${qos}/${count}/${at}`
+    await subscriber.subscribe(topic, qos)
+    return { publisher, subscriber, packets: publisher.prepare({ topic, payload: PAYLOAD }, qos, PREPARED), sent: 0 }
+  }
+  return await Promise.all(publishers.map(pairUp))
 }
 
 interface Setup {
   /** Where clients connect. */
   readonly server: ServerProcess
+  /** The node first. */
   readonly pids: readonly number[]
 }
 
@@ -99,35 +127,45 @@ interface Cost {
   readonly messages: number
 }
 
-async function costs({ pids }: Setup, pairs: readonly Pair[], run: () => Promise<void>): Promise<Cost> {
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0)
+
+async function costOf({ pids }: Setup, pairs: readonly Pair[], run: () => Promise<void>): Promise<Cost> {
   const used = (): readonly number[] => pids.map((pid) => processorUs({ pid }))
-  const sent = (): number => pairs.reduce((count, pair) => count + pair.sent, 0)
+  const sent = (): number => sum(pairs.map((pair) => pair.sent))
   const [usedBefore, sentBefore] = [used(), sent()]
   await run()
   await Promise.all(pairs.map((pair) => pair.subscriber.untilReceived(pair.sent)))
   return { us: used().map((us, at) => us - (usedBefore[at] as number)), messages: sent() - sentBefore }
 }
 
-async function nodeWith(workers: number, context: TestLife): Promise<Setup> {
-  const settings = [`broker.workers=${workers}`, `grpc_port=${await freePortsFrom(workers + 1)}`]
-  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
-  context.after(async () => void (await server.stop()))
-  const children = readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, 'latin1').split(' ').filter(Boolean)
-  return { server, pids: [server.pid, ...children.map(Number)] }
-}
+type Start = (context: TestLife) => Promise<Setup>
 
-/** With `workers = 1` a node starts no process. A node that only serves clients is what a worker is. */
-async function nodeAndBroker(context: TestLife): Promise<Setup> {
+const nodeWith =
+  (workers: number): Start =>
+  async (context) => {
+    const settings = [`broker.workers=${workers}`, `grpc_port=${await freePortsFrom(workers + 1)}`]
+    const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
+    context.after(async () => void (await server.stop()))
+    const children = readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, 'latin1').split(' ').filter(Boolean)
+    return { server, pids: [server.pid, ...children.map(Number)] }
+  }
+
+const nodeAndBroker: Start = async (context) => {
   const cluster = await MetaCluster.start(context, { nodes: 1, settings: ['roles=meta,broker,engine'] })
   const server = await cluster.spawnBroker('broker')
   await server.untilReady()
   return { server, pids: [cluster.process(1).pid, server.pid] }
 }
 
-const SETUPS = new Map<string, (context: TestLife) => Promise<Setup>>([
-  ['one process', (context) => nodeWith(1, context)],
-  ['one broker', nodeAndBroker],
-  ['two workers', (context) => nodeWith(2, context)],
+const twoWorkers = nodeWith(2)
+const BASES = ['one worker', 'one process']
+
+/** Compositions with the same `start` share their processes. */
+const COMPOSITIONS = new Map<string, { readonly start: Start; readonly pairs: number }>([
+  ['one process', { start: nodeWith(1), pairs: PAIRS }],
+  ['one worker', { start: nodeAndBroker, pairs: PAIRS }],
+  ['two workers, same load', { start: twoWorkers, pairs: PAIRS }],
+  ['two workers, double load', { start: twoWorkers, pairs: 2 * PAIRS }],
 ])
 
 interface Run {
@@ -148,55 +186,81 @@ function chosen<T>(all: ReadonlyMap<string, T>): ReadonlyMap<string, T> {
   return named.length > 0 ? new Map(named) : all
 }
 
-const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0)
-
-/** The rounds of each composition. */
-async function measure(setups: ReadonlyMap<string, Setup>, { load, qos }: Run): Promise<ReadonlyMap<string, readonly Cost[]>> {
-  const subjects = []
-  for (const [name, setup] of setups) {
-    const pairs = await connectPairs(setup.server.port, qos)
-    const loadFor = (seconds: string): Promise<Cost> => costs(setup, pairs, () => load(pairs, qos, Number(seconds) * 1000))
-    subjects.push({ name, setup, pairs, loadFor, rounds: [] as Cost[] })
-  }
-  // All at once: what counts for the compiler is how often code has run.
-  await Promise.all(subjects.map(({ pairs }) => oneByOne(pairs, qos, Number(values.warm) * 1000)))
-  await Promise.all(subjects.map(({ loadFor }) => loadFor('2')))
-  for (let round = 0; round < Number(values.rounds); round++)
-    for (const { loadFor, rounds } of subjects) rounds.push(await loadFor(values.seconds))
-  for (const { setup, pairs } of subjects) {
-    if (setup.pids.length > 2) {
-      const spread = await Promise.all([1, 2].map((worker) => metric(setup.server, `robustmq_connections{worker="${worker}"}`)))
-      console.log(`  connections of the workers: ${spread.join(' + ')}`)
-    }
-    await Promise.all(pairs.flatMap(({ publisher, subscriber }) => [publisher.disconnect(), subscriber.disconnect()]))
-  }
-  return new Map(subjects.map(({ name, rounds }) => [name, rounds]))
+interface Subject {
+  readonly name: string
+  readonly setup: Setup
+  readonly pairCount: number
 }
 
-/** Means, not medians: a full collection of garbage falls into few rounds, and is a cost all the same. */
-function report(results: ReadonlyMap<string, readonly Cost[]>): void {
-  const totals = new Map<string, number>()
-  for (const [name, rounds] of results) {
-    const messages = sum(rounds.map((round) => round.messages))
-    const each = (rounds[0]?.us ?? []).map((_, at) => sum(rounds.map(({ us }) => us[at] as number)) / messages)
-    const parts = each.length > 1 ? ` (${each.map((us) => us.toFixed(2)).join(' + ')})` : ''
-    const perSecond = Math.round(messages / rounds.length / Number(values.seconds))
-    console.log(`  ${name}: ${sum(each).toFixed(2)} us${parts} at ${perSecond} messages a second`)
-    totals.set(name, sum(each))
+/** Measures the runs of one QoS, and reports them. */
+async function measure(subjects: readonly Subject[], qos: 0 | 1, runs: readonly (readonly [string, Run])[]): Promise<void> {
+  const loaded = []
+  for (const subject of subjects) loaded.push({ ...subject, pairs: await connectPairs(subject.setup.server.port, qos, subject.pairCount) })
+  const largest = new Map(loaded.map(({ setup, pairs }) => [setup, pairs]))
+  await Promise.all([...largest].map(([{ pids }, pairs]) => warmUp(pairs, Number(values.warm) * Math.max(1, pids.length - 1))))
+  for (const [title, { load }] of runs) {
+    const results = new Map(loaded.map(({ name }) => [name, [] as Cost[]]))
+    for (let round = 0; round < Number(values.rounds); round++)
+      for (const { name, setup, pairs } of loaded)
+        results.get(name)?.push(await costOf(setup, pairs, () => load(pairs, Number(values.seconds) * 1000)))
+    console.log(title)
+    report(results, load === fullSpeed)
   }
-  for (const name of ['one broker', 'one process']) {
-    const [two, base] = [totals.get('two workers'), totals.get(name)]
-    if (two !== undefined && base !== undefined) console.log(`  two workers cost ${Math.round((two / base - 1) * 100)} % more than ${name}`)
+  for (const { server } of [...largest.keys()].filter(({ pids }) => pids.length > 2)) {
+    const spread = await Promise.all([1, 2].map((worker) => metric(server, `robustmq_connections{worker="${worker}"}`)))
+    console.log(`connections of the two workers: ${spread.join(' + ')}`)
+  }
+  const clients = loaded.flatMap(({ pairs }) => pairs.flatMap(({ publisher, subscriber }) => [publisher, subscriber]))
+  await Promise.all(clients.map((client) => client.disconnect()))
+}
+
+const messagesOf = (rounds: readonly Cost[]): number => sum(rounds.map((round) => round.messages))
+
+/** Of each process. Means, not medians: a full collection of garbage falls into few rounds, and is a cost all the same. */
+const usOfMessage = (rounds: readonly Cost[]): readonly number[] =>
+  (rounds[0]?.us ?? []).map((_, at) => sum(rounds.map(({ us }) => us[at] as number)) / messagesOf(rounds))
+
+/** The two halves of the rounds show how steady the figure is. */
+function riseOf(rounds: readonly Cost[], base: readonly Cost[]): string {
+  const rise = (from: number, to: number): string => {
+    const percent = Math.round((sum(usOfMessage(rounds.slice(from, to))) / sum(usOfMessage(base.slice(from, to))) - 1) * 100)
+    return `${percent > 0 ? '+' : ''}${percent} %`
+  }
+  const half = Math.ceil(rounds.length / 2)
+  return rise(0, rounds.length) + (rounds.length > 1 ? ` (halves: ${rise(0, half)}, ${rise(half, rounds.length)})` : '')
+}
+
+/** The busiest process is the first one to fill its core. Below full speed that tells nothing: the more a process has to do, the more messages share a turn of its loop. */
+function gainOf(rounds: readonly Cost[], base: readonly Cost[]): string {
+  const times = Math.max(...usOfMessage(base)) / Math.max(...usOfMessage(rounds))
+  return `; with a core for each process, ${times.toFixed(2)} times the messages`
+}
+
+function report(results: ReadonlyMap<string, readonly Cost[]>, isFullSpeed: boolean): void {
+  for (const [name, rounds] of results) {
+    const each = usOfMessage(rounds)
+    const parts = each.length > 1 ? ` (${each.map((us) => us.toFixed(2)).join(' + ')})` : ''
+    const perSecond = Math.round(messagesOf(rounds) / rounds.length / Number(values.seconds))
+    console.log(`  ${name}: ${sum(each).toFixed(2)} us${parts} at ${perSecond} messages a second`)
+    for (const other of BASES.includes(name) ? [] : BASES) {
+      const base = results.get(other)
+      if (base !== undefined) console.log(`    against ${other}: ${riseOf(rounds, base)}${isFullSpeed ? gainOf(rounds, base) : ''}`)
+    }
   }
 }
 
 const endings: (() => Promise<void> | void)[] = []
 try {
-  const setups = new Map<string, Setup>()
-  for (const [name, start] of chosen(SETUPS)) setups.set(name, await start({ after: (end) => void endings.unshift(end) }))
-  for (const [name, run] of chosen(RUNS)) {
-    console.log(name)
-    report(await measure(setups, run))
+  const setups = new Map<Start, Setup>()
+  const subjects: Subject[] = []
+  for (const [name, { start, pairs }] of chosen(COMPOSITIONS)) {
+    const setup = setups.get(start) ?? (await start({ after: (end) => void endings.unshift(end) }))
+    setups.set(start, setup)
+    subjects.push({ name, setup, pairCount: pairs })
+  }
+  for (const qos of [0, 1] as const) {
+    const runs = [...chosen(RUNS)].filter(([, run]) => run.qos === qos)
+    if (runs.length > 0) await measure(subjects, qos, runs)
   }
 } finally {
   for (const end of endings) await end()
