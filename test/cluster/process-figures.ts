@@ -70,7 +70,9 @@ const collect = require('node:vm').runInNewContext('gc')
 process.on('SIGUSR2', () => {
   collect()
   collect()
-  require('node:fs').writeFileSync(__dirname + '/collected', '')
+  const { renameSync, writeFileSync } = require('node:fs')
+  writeFileSync(__dirname + '/draft', JSON.stringify(process.memoryUsage()))
+  renameSync(__dirname + '/draft', __dirname + '/collected')
 })`
 
 /** Makes a server collect its garbage when asked, so that what is left is really held. */
@@ -88,10 +90,12 @@ export class GarbageCollection {
     return { NODE_OPTIONS: `--require ${JSON.stringify(join(this.#directory, 'collect.cjs'))}` }
   }
 
-  async collect(server: ServerProcess): Promise<void> {
+  /** Resolves with what the server had right after the collection: a moment later there is new garbage. */
+  async collect(server: ServerProcess): Promise<NodeJS.MemoryUsage> {
     const mark = join(this.#directory, 'collected')
     rmSync(mark, { force: true })
     process.kill(server.pid, 'SIGUSR2')
     while (!existsSync(mark)) await fetchText(server, '/health/live')
+    return JSON.parse(readFileSync(mark, 'utf8')) as NodeJS.MemoryUsage
   }
 }

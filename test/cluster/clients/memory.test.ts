@@ -2,7 +2,7 @@
 // What connections leave behind, which is nothing, and what an idle one costs.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { GarbageCollection, metric, metrics, residentKiB, sockets, untilMetric } from '../process-figures.ts'
+import { GarbageCollection, metric, residentKiB, sockets, untilMetric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -35,11 +35,7 @@ async function serve(context: TestContext, ...settings: readonly string[]): Prom
   const { environment } = garbage
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, environment, context })
   const figures = async (): Promise<Figures> => {
-    await garbage.collect(server)
-    const [heapBytes, externalBytes] = (await metrics(server, 'nodejs_heap_size_used_bytes', 'nodejs_external_memory_bytes')) as [
-      number,
-      number,
-    ]
+    const { heapUsed: heapBytes, external: externalBytes } = await garbage.collect(server)
     return { heapBytes, externalBytes, residentMiB: residentKiB(server).now >> 10, sockets: sockets(server) }
   }
   return { server, figures }
