@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { generate } from 'mqtt-packet'
 import { Bystander } from '../bystander.ts'
-import { GarbageCollection, metric, metrics, residentKiB } from '../process-figures.ts'
+import { GarbageCollection, metric, residentKiB } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -34,9 +34,8 @@ async function serve(context: TestContext) {
   await bystander.further(200)
   const idleKiB = residentKiB(server).now
   const heldKiB = async (): Promise<number> => {
-    await garbage.collect(server)
-    const [heapBytes = 0, externalBytes = 0] = await metrics(server, 'nodejs_heap_size_used_bytes', 'nodejs_external_memory_bytes')
-    return (heapBytes + externalBytes) / KIB
+    const { heapUsed, external } = await garbage.collect(server)
+    return (heapUsed + external) / KIB
   }
   const idleHeldKiB = await heldKiB()
   const assertLittleHeld = async (): Promise<void> => {
