@@ -9,6 +9,7 @@ import { type CtlCommand, runCtl } from '#cli'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { NodeClock } from '#runtime'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
+import { processorUs } from '../cluster/process-figures.ts'
 import { Publisher } from '../cluster/publisher.ts'
 import { RawClient } from '../cluster/raw-client.ts'
 
@@ -52,14 +53,28 @@ const timer = setInterval(() => {
 }, 2)
 
 let usualMs: number | undefined
+const nodes = [1, 2, 3].map((node) => cluster.process(node))
+let phase = { beganMs, usedUs: [] as readonly number[] }
 
-/** Of the acknowledgements since the list was last emptied. */
+function beginPhase(): void {
+  waits = []
+  phase = { beganMs: performance.now(), usedUs: nodes.map(processorUs) }
+}
+
+/** Nodes that share cores wait for each other, the more the busier they are. */
+function coresUsed(): string {
+  const lastedUs = (performance.now() - phase.beganMs) * 1000
+  return nodes.map((node, at) => ((processorUs(node) - (phase.usedUs[at] ?? 0)) / lastedUs).toFixed(2)).join(' + ')
+}
+
+/** Of the acknowledgements of this phase. */
 function tell(when: string): void {
   const sorted = [...waits].sort((a, b) => a - b)
   const part = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
   usualMs ??= part(0.99)
   const p99 = `p99 ${part(0.99).toFixed(1)} ms (${(part(0.99) / usualMs).toFixed(1)} times)`
   console.log(`${when}: ${sorted.length} acknowledgements, median ${part(0.5).toFixed(1)} ms, ${p99}, longest ${part(1).toFixed(1)} ms`)
+  console.log(`  cores used by the nodes: ${coresUsed()}`)
 }
 
 /** What `robustmq ctl cluster` does, from this process: the start of a command would take a core from the nodes for a second. */
@@ -75,14 +90,15 @@ async function untilLogs(count: number, isCounted: (log: MetaGroupStatus) => boo
 }
 
 await sleep(2_000)
-waits = []
+beginPhase()
 await sleep(BEFORE_MS)
 tell('three engines')
-waits = []
+beginPhase()
 const joiner = await cluster.spawnJoiner(4, 1)
+nodes.push(joiner)
 await joiner.untilWritten('waiting to be made a member')
 tell('while the fourth process starts on the same cores')
-waits = []
+beginPhase()
 const joinedMs = performance.now()
 const since = (): string => `${((performance.now() - joinedMs) / 1000).toFixed(0)} s`
 await give({ action: 'add', node: 4, address: cluster.addressOf(4) })
@@ -93,7 +109,7 @@ await untilLogs(VOTES, ({ voters }) => voters.includes(4))
 tell(`from its adding until it votes in its share of the logs (${since()})`)
 await untilLogs(LEADS, ({ leader }) => leader === 4)
 tell(`from its adding until it leads its share too (${since()})`)
-waits = []
+beginPhase()
 await sleep(BEFORE_MS)
 tell('four engines')
 clearInterval(timer)

@@ -7,7 +7,7 @@
 //   two workers, same load     `workers = 2`, with the clients and messages of the lines above
 //   two workers, double load   `workers = 2`, with twice the clients and messages: each worker has the load of the one
 //
-//   node dist/test/bench/workers.js [--rate 10000] [--seconds 0.5] [--rounds 10] [--warm 20000] [PART-OF-A-NAME ...]
+//   node dist/test/bench/workers.js [--rate 10000] [--seconds 0.25] [--rounds 30] [--warm 20000] [PART-OF-A-NAME ...]
 //
 // Parts of names choose among the compositions, and among the runs ("steady, QoS 0" to "full speed, QoS 1").
 
@@ -33,8 +33,8 @@ const { values, positionals } = parseArgs({
   options: {
     // Of the single load.
     rate: { type: 'string', default: '10000' },
-    seconds: { type: 'string', default: '0.5' },
-    rounds: { type: 'string', default: '10' },
+    seconds: { type: 'string', default: '0.25' },
+    rounds: { type: 'string', default: '30' },
     // Lone messages for each process that serves clients, before anything is measured.
     warm: { type: 'string', default: '20000' },
   },
