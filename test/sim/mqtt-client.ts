@@ -58,6 +58,7 @@ interface Request {
 const REFUSALS_5 = [0x88, 0x89, 0x8b, 0x97, 0x9f]
 const REFUSAL_4 = 3
 const RECEIVE_MAXIMUM_DEFAULT = 65_535
+const LATE_CONNECT_MS = 30_000
 
 export class MqttClient {
   readonly options: MqttClientOptions
@@ -82,6 +83,8 @@ export class MqttClient {
   #cleanStart = true
   /** A CONNECT that may have begun another session was sent and not answered. */
   #cleanStartOwed = false
+  /** Until then a CONNECT that had no answer may still begin a lasting session, after a later one at another node. */
+  #lateConnectUntilMs = 0
   #will: Will | undefined
   #deathsSeen = 0
   #confirmedMs = 0
@@ -294,6 +297,12 @@ export class MqttClient {
       this.#serverSession = 'maybe'
       this.#sessionEnded()
     }
+    if (packet.sessionPresent && !this.#cleanStart && this.#serverSession === 'none' && this.#world.nowMs < this.#lateConnectUntilMs) {
+      // It knows nothing of that session, and begins clean.
+      this.drop('reset')
+      this.#lateConnectUntilMs = 0
+      return
+    }
     this.#checkPresent(packet.sessionPresent)
     this.#cleanStartOwed = false
     const serverDied = this.#deathsSeen !== this.#server.deaths
@@ -415,6 +424,8 @@ export class MqttClient {
     this.#connection = undefined
     this.#state = 'offline'
     this.#requests.clear()
+    if (state === 'connecting' && this.#sessionOutlives && this.#server.mayLag)
+      this.#lateConnectUntilMs = this.#world.nowMs + LATE_CONNECT_MS
     if (state === 'connecting') this.#serverSession = this.#serverSessionUnanswered
     else {
       this.#confirmedMs = connection.confirmedMs
