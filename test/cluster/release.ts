@@ -17,12 +17,10 @@ export const pretending = (release: Release): Readonly<Record<string, string>> =
 /** The modules one by one, not the files that they are put together in. */
 const SINGLE_MODULES = { '/dist/program/main.js': "import '../roles/main.js'" }
 
+/** All else is taken from the real module, which the query keeps from being replaced. */
 const programVersion = (version: number): string => `
+  export * from './program-version.js?real'
   export const PROGRAM_VERSION = ${version}
-  export const PARTIAL_REPLICAS_SINCE = 3
-  export const PARTITIONS_SINCE = 4
-  export const ARCHIVES_SINCE = 5
-  export const LOG_FENCES_SINCE = 5
   export const THIS_PROGRAM = { version: ${version}, commandsSince: new Map([[32, 2], [33, 2]]) }`
 
 const protocolUpTo = (max: number): string => `
