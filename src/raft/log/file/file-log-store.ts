@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A log in files, the write-ahead log of a node or its segment logs: all groups in one stream of frames, one write and one fsync for a batch (D1, D7). What the bytes are is in
-// frame.ts, how they are read back in recover.ts, and why in docs/decisions/raft.md.
+// frame.ts, how they are read back in recover.ts, and why in docs/decisions/log-files.md.
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
