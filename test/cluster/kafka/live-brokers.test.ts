@@ -2,6 +2,9 @@
 // Which brokers clients are told of, while nodes stand still, die and come back.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FIND_COORDINATOR } from '../../../src/protocol/kafka/group/message/member-messages.ts'
+import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
+import { DESCRIBE_CLUSTER } from '../../../src/protocol/kafka/topic/request/describe-cluster.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import { freePortsFrom } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
@@ -34,6 +37,28 @@ test('a node that is paused or killed is not named any more, and is again when i
   await measured('killed', [one, two])
   await (await cluster.spawn(3)).untilReady()
   assert.equal(await untilNamed(await WireClient.connect(context, three), [one, two, three]), clusterId)
+})
+
+test('admin clients that ask right after a node has died are not sent to it', async (context) => {
+  const { cluster, kafkaPortOf } = await startKafkaCluster(context)
+  const connect = () => WireClient.connect(context, kafkaPortOf(1))
+  const clients = [await connect(), await connect(), await connect(), await connect()] as const
+  await untilNamed(clients[0], cluster.nodes.map(kafkaPortOf))
+  await clients[0].call(CREATE_TOPICS, { topics: [{ name: 'orders', partitionCount: 3 }] })
+  const keys = Array.from({ length: 30 }, (_, at) => `group-${at}`)
+  const ids = (nodes: readonly { readonly nodeId: number }[]) => [...new Set(nodes.map(({ nodeId }) => nodeId))].sort().join('')
+  const named = () =>
+    Promise.all([
+      clients[0].call(METADATA, { topics: [] }).then(({ brokers }) => ids(brokers)),
+      clients[1].call(DESCRIBE_CLUSTER, {}).then(({ brokers }) => ids(brokers)),
+      clients[2].call(FIND_COORDINATOR, { keys }).then(({ coordinators }) => ids(coordinators)),
+      clients[3]
+        .call(METADATA, { topics: [{ name: 'orders' }], allowsCreation: false })
+        .then(({ topics }) => ids(topics.flatMap(({ partitions }) => partitions.map(({ leader }) => ({ nodeId: leader }))))),
+    ])
+  assert.deepEqual(await named(), ['123', '123', '123', '123'])
+  await cluster.process(3).kill()
+  assert.deepEqual(await named(), ['12', '12', '12', '12'])
 })
 
 test('a node with workers is one broker, at the address by which it was reached', async (context) => {

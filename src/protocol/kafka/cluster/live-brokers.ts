@@ -50,13 +50,14 @@ export class LiveBrokers implements Brokers, Component {
   /** Undefined while Kafka is off. */
   readonly #others: PartOfNodes<Greetings> | undefined
   readonly #peers = new Map<number, Peer>()
+  /** Those under way, by node. */
+  readonly #checks = new Map<number, Promise<void>>()
   readonly #followers: (() => void)[] = []
   #clusterId = ''
   #live: readonly number[]
   #round = 0
   #timer: Timer | undefined
   #missedAtMs = Number.NEGATIVE_INFINITY
-  #check: Promise<void> | undefined
   #isOpen = false
   #isConfirming = false
   #isStopped = false
@@ -88,11 +89,15 @@ export class LiveBrokers implements Brokers, Component {
     return this.#missedAtMs
   }
 
-  check(): Promise<void> {
-    this.#check ??= this.#checkPeers().finally(() => {
-      this.#check = undefined
-    })
-    return this.#check
+  async check(nodes: readonly number[]): Promise<void> {
+    const checks = this.#live
+      .filter((node) => node !== this.self && nodes.includes(node))
+      .map((node) => {
+        const check = this.#checks.get(node) ?? this.#checkPeer(node).finally(() => this.#checks.delete(node))
+        this.#checks.set(node, check)
+        return check
+      })
+    await Promise.all(checks)
   }
 
   addressesFor(caller: Caller): readonly BrokerAddress[] {
@@ -171,12 +176,12 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   /** This greeting is no round: silence is counted in rounds, and clients must not be able to hurry that. */
-  async #checkPeers(): Promise<void> {
-    if (this.#live.length === 1) return
+  async #checkPeer(node: number): Promise<void> {
     const round = this.#round
-    const replies = await this.#others?.all('greet', [this.#greeting], { withinMs: REPLY_MS }).catch(ignoreFailure)
-    const isInDoubt = (node: number): boolean => this.#live.includes(node) && (this.#peers.get(node)?.round ?? 0) <= round
-    for (let looks = 0; looks < CHECK.looksMax && !this.#isStopped && replies?.missing.some(isInDoubt); looks++)
+    const reply = await this.#others?.at(node, 'greet', [this.#greeting], REPLY_MS).catch(ignoreFailure)
+    if (reply !== undefined) return
+    const isInDoubt = (): boolean => this.#live.includes(node) && (this.#peers.get(node)?.round ?? 0) <= round
+    for (let looks = 0; looks < CHECK.looksMax && !this.#isStopped && isInDoubt(); looks++)
       await new Promise<void>((resolve) => this.#context.ports.clock.after(CHECK.pauseMs, resolve))
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // FindCoordinator: which node coordinates a group.
+import { namingLiveNodes } from '../../cluster/brokers.ts'
 import type { ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
@@ -28,7 +29,13 @@ async function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType
   }
   if (keyType !== KEY_TYPE.group) return refusal(KAFKA_ERROR.invalidRequest, `there are no coordinators of type ${keyType}`)
   if (!caller.rights.mayUseGroup(key)) return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the access rules do not allow this group')
-  const node = coordinator.isAvailable ? await coordinator.nodeOf(key) : undefined
+  const node = coordinator.isAvailable
+    ? await namingLiveNodes(
+        brokers,
+        () => coordinator.nodeOf(key),
+        (one) => [one],
+      )
+    : undefined
   const address = brokers.addressesFor(caller).find(({ nodeId }) => nodeId === node)
   if (address === undefined) return refusal(KAFKA_ERROR.coordinatorNotAvailable, 'this node does not reach the rest of the cluster')
   return { key, ...address, error: KAFKA_ERROR.none, message: null }

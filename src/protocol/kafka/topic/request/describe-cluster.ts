@@ -76,11 +76,13 @@ export const LIST_TRANSACTIONS = api(
 )
 
 export const describeClusterService = ({ brokers }: TopicSide): Service =>
-  serve(DESCRIBE_CLUSTER, ({ wantsOperations, endpointType }, { caller }) => {
+  serve(DESCRIBE_CLUSTER, async ({ wantsOperations, endpointType }, { caller }) => {
     const { clusterId } = brokers
     if (endpointType !== BROKER_ENDPOINTS) {
       return { error: KAFKA_ERROR.mismatchedEndpointType, message: 'This is the endpoint of a broker.', clusterId, brokers: [] }
     }
+    // Tools go on to ask each broker of the list (D-884).
+    await brokers.check(brokers.live)
     const operations = wantsOperations ? CLUSTER_OPERATIONS : OPERATIONS_OMITTED
     return { clusterId, controllerId: controllerOf(brokers), brokers: brokers.addressesFor(caller), operations }
   })

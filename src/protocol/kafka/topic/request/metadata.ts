@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Metadata: the brokers, and for each partition the one to go to. Creates the topics that are asked for, where client and setting allow that.
+import { namingLiveNodes } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
@@ -55,9 +56,15 @@ const NULL_NAMES_FROM = 12
 const KAFKAJS_VERSION = 6
 
 export const metadataService = (side: TopicSide): Service =>
-  serve(METADATA, (request, call) =>
-    call.version === KAFKAJS_VERSION ? side.brokers.check().then(() => answerNow(side, request, call)) : answerNow(side, request, call),
-  )
+  serve(METADATA, (request, call) => {
+    const { brokers } = side
+    const answer = () => answerNow(side, request, call)
+    if (call.version === KAFKAJS_VERSION || request.topics?.length === 0) return brokers.check(brokers.live).then(answer)
+    // Producers and most consumers allow creation. They ask again when a leader fails them, so they are not held up.
+    return request.allowsCreation ? answer() : namingLiveNodes(brokers, answer, leadersOf)
+  })
+
+const leadersOf = ({ topics }: Response): readonly number[] => topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader))
 
 function answerNow(side: TopicSide, request: Request, call: Call): Response | Promise<Response> {
   const { topics } = side

@@ -50,7 +50,10 @@ class Nodes {
     const get = async () => (this.silent.has(self) ? Promise.reject(new PlatformError(ERROR_CODES.unreachable, 'cut off')) : {})
     const share = (_part: string, { greet }: { greet(greeting: unknown): Promise<unknown> }) => {
       this.#greeters.set(self, greet)
-      return { all: (_question: string, [greeting]: readonly unknown[]) => this.#greetAll(self, greeting) }
+      return {
+        all: (_question: string, [greeting]: readonly unknown[]) => this.#greetAll(self, greeting),
+        at: (node: number, _question: string, [greeting]: readonly unknown[]) => this.#greet(node, greeting),
+      }
     }
     const brokers = new LiveBrokers({
       config: () => config,
@@ -75,6 +78,12 @@ class Nodes {
       this.clock.pass(100)
       await setImmediate()
     }
+  }
+
+  async #greet(node: number, greeting: unknown) {
+    if (!this.silent.has(node)) return await this.#greeters.get(node)?.(greeting)
+    await new Promise<void>((resolve) => this.clock.after(1000, resolve))
+    throw new PlatformError(ERROR_CODES.unreachable, 'silent')
   }
 
   async #greetAll(from: number, greeting: unknown) {
@@ -105,13 +114,30 @@ describe('live brokers', () => {
   test('a check ends at once when all answer, and else when the silent node is dropped', async () => {
     const nodes = await Nodes.start()
     const first = nodes.brokers.get(1)
-    await first?.check()
+    await first?.check([1, 2, 3])
     assert.equal(first?.missedAtMs, Number.NEGATIVE_INFINITY)
     nodes.silent.add(3)
-    const seen = first?.check().then(() => nodes.views[0])
+    const seen = first?.check([1, 2, 3]).then(() => nodes.views[0])
     await nodes.pass(2500)
     assert.equal(await seen, '12')
     assert.ok(Number.isFinite(first?.missedAtMs))
+  })
+
+  test('a check waits neither for a silent node that it does not name, nor for one that was dropped', async () => {
+    const nodes = await Nodes.start()
+    const endsAtOnce = (named: readonly number[]) =>
+      Promise.race([
+        nodes.brokers
+          .get(1)
+          ?.check(named)
+          .then(() => true),
+        setImmediate(false),
+      ])
+    nodes.silent.add(3)
+    assert.equal(await endsAtOnce([1, 2]), true)
+    assert.equal(await endsAtOnce([3]), false)
+    await nodes.pass(2500)
+    assert.equal(await endsAtOnce([1, 2, 3]), true)
   })
 
   test('a node that is cut off is dropped by the others, drops none of them, and comes back', async () => {
