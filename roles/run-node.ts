@@ -9,7 +9,7 @@ import { fitToDisk } from '#base/disk-limits'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { descriptorLimit, NodeFileReader, openDescriptors, programFiles, takeMemoryVariables } from '#runtime'
+import { compileEarly, descriptorLimit, NodeFileReader, openDescriptors, programFiles, takeMemoryVariables } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { enterCluster } from './cluster/broker-node.ts'
 import { openClusterGrpc } from './cluster/cluster-grpc.ts'
@@ -102,6 +102,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     const outcome = await node.start([logComponent(early), storeComponent(ports), ...parts])
     if (outcome === 'stopped') return
     reloader.open()
+    compileEarly()
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
   } catch (error) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs of a node, each with its Raft group.
+// The logs of a node, the stored ones each with its Raft group.
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import {
@@ -7,6 +7,7 @@ import {
   type EngineClusterOptions,
   type EngineMeta,
   EngineService,
+  MemoryProposer,
   type SegmentStore,
   STRIPE_REPLICAS,
   topicLimits,
@@ -92,17 +93,21 @@ export function composeEngine(
   const files = keepsRecords ? segmentStore(host, segments) : NO_FILES
   const engine = new EngineService(ports, options, meta, files, groups, shared?.options)
   for (const { id, storage, machine } of engine.machines()) {
-    const groupId = GROUP.log + id
     // What is only in memory belongs to the node that took it.
-    const isShared = shared !== undefined && storage !== 'memory'
+    if (storage === 'memory') {
+      const proposer = new MemoryProposer(machine, ports.crash)
+      engine.connect(id, proposer)
+      proposer.lead()
+      continue
+    }
     const group = host.createGroup({
-      id: groupId,
+      id: GROUP.log + id,
       machine,
       store: storeOf(storage, keepsRecords),
-      ...(isShared && { ...stripeMembers(shared.founders, id), isAwaited: false }),
+      ...(shared && { ...stripeMembers(shared.founders, id), isAwaited: false }),
     })
-    engine.connect(id, group, host.homes.reader(group), isShared ? group : undefined)
-    if (isShared) shared.groups.push(group)
+    engine.connect(id, group, host.homes.reader(group), shared && group)
+    shared?.groups.push(group)
   }
   return engine
 }

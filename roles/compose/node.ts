@@ -5,6 +5,7 @@ import { hasLogs } from '#base/broker-node'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
+import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
 import { DiskReserve, FileLogStore, MemoryLogStore, PatientDisk, PatientKv, PeerCopies, RaftHost, SpareFile } from '#raft'
 import { AllNodes } from '#server'
@@ -48,7 +49,8 @@ export function composeNode(
   const walBounds = { segmentBytes: walFileBytes, ...cluster?.bounds?.wal }
   const wal = new FileLogStore(ports.disk, ports.clock, { directory: WAL_DIRECTORY, ...walBounds, ...shared })
   const { segmentBytes } = config.engine
-  const segments = new FileLogStore(ports.disk, ports.clock, { directory: SEGMENT_DIRECTORY, segmentBytes, ...shared })
+  const segmentOptions = { directory: SEGMENT_DIRECTORY, segmentBytes, checksumOf: checksumOfEntry, ...shared }
+  const segments = new FileLogStore(ports.disk, ports.clock, segmentOptions)
   const keepsRecords = config.roles.includes('engine')
   const reserve = cluster !== undefined && keepsRecords ? new DiskReserve(given.disk, given.clock, config.limits.diskFreeMin) : undefined
   const host = new RaftHost(

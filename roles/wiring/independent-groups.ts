@@ -3,17 +3,26 @@
 
 import { Slots } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
-import type { Disk } from '#base/port/disk'
+import type { Ports } from '#base/port/ports'
 import type { StorageType } from '#contract/client/engine-client'
 import { checksumOfEntry } from '#contract/record/packed-batch'
-import type { EntryReader, LogGroups, OpenedGroup, SegmentPressure, SharedGroup } from '#engine'
-import { BoundedDisk, type EntryCopies, FileLogStore, type LogPressure, type LogStore, type RaftHost, type StateMachine } from '#raft'
+import { type EntryReader, type LogGroups, MemoryProposer, type OpenedGroup, type SegmentPressure, type SharedGroup } from '#engine'
+import {
+  BoundedDisk,
+  type EntryCopies,
+  FileLogStore,
+  type LogPressure,
+  type LogStore,
+  type RaftHost,
+  type StateMachine,
+  type StoreKind,
+} from '#raft'
 
-/** Where the groups of each storage type have their log. */
-const STORE_OF = Object.freeze({ memory: 'ephemeral', rocksdb: 'durable', segment: 'retained' } as const)
+/** Where the groups of stored logs have their entries. */
+const STORE_OF = Object.freeze({ rocksdb: 'durable', segment: 'retained' } as const)
 
 /** A node without data keeps all of them in memory. */
-export const storeOf = (storage: StorageType, keepsRecords: boolean): (typeof STORE_OF)[StorageType] =>
+export const storeOf = (storage: keyof typeof STORE_OF, keepsRecords: boolean): StoreKind =>
   keepsRecords ? STORE_OF[storage] : 'ephemeral'
 
 /** Directory of the logs that have one of their own. */
@@ -57,16 +66,22 @@ export class IndependentGroups implements LogGroups {
   /** Apart from the writes, which may wait for the room that a removal makes. */
   readonly #removals = new Slots(BUSY_LOGS_MAX)
   readonly #clock: Clock
+  readonly #crash: Ports['crash']
   readonly #options: IndependentGroupsOptions
 
-  constructor(host: RaftHost, { disk, clock }: { readonly disk: Disk; readonly clock: Clock }, options: IndependentGroupsOptions) {
+  constructor(host: RaftHost, { disk, clock, crash }: Pick<Ports, 'disk' | 'clock' | 'crash'>, options: IndependentGroupsOptions) {
     this.#host = host
     this.#disk = new BoundedDisk(disk, IDLE_FILES_MAX)
     this.#clock = clock
+    this.#crash = crash
     this.#options = options
   }
 
   open(log: number, storage: StorageType, machine: StateMachine, shared?: SharedGroup): OpenedGroup {
+    if (storage === 'memory') {
+      const proposer = new MemoryProposer(machine, this.#crash)
+      return { proposer, leading: machine.open().then(() => proposer.lead()) }
+    }
     const id = this.#options.firstGroup + log
     const members = shared && { members: shared.members }
     const kind = storeOf(storage, this.#options.keepsRecords)

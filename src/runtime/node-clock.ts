@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time from the operating system and the event loop.
 import { performance } from 'node:perf_hooks'
+import { soon } from '#base/pace/soon'
 import type { Clock, Timer } from '#base/port/clock'
 
 /** The longest delay that setTimeout takes; anything above it fires at once. */
@@ -21,7 +22,7 @@ export class NodeClock implements Clock {
 
   /** A tick that is asked for in a microtask comes after all microtasks. */
   endOfJob(fire: () => void): void {
-    queueMicrotask(() => process.nextTick(fire))
+    soon(() => process.nextTick(fire))
   }
 
   /** The check phase of the loop: it comes after the poll phase, in which all sockets that are ready have been read. */

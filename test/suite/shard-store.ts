@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { AppendOutcome, LogId, ReadResult, StorageModel, StorageType, TailSink } from '#contract/client/engine-client'
-import { ATTRIBUTE, RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
 
 export interface ShardStoreFixture {

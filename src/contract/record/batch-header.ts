@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The header of a batch, for the code that puts batches together. `record-batch` has the grammar.
+import { setUint16, setUint32 } from '#base/binary/bytes'
 import { ATTRIBUTE } from './record-fields.ts'
 
 export interface BatchContent {
@@ -43,12 +44,12 @@ export const BATCH_FLAG = {
   followsPassed: 0x80,
 } as const
 
-/** Writes all of the header but the CRC. `bytes` is the whole batch. */
+/** Writes the header, with zeros for the CRC and for what the leader sets. `bytes` is the whole batch. */
 export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsPassed = false): void {
   const { attributes } = content
-  bytes.writeUInt32BE(BATCH_MAGIC, AT.magic)
-  bytes.writeUInt32BE(bytes.length, AT.length)
-  bytes.fill(0, AT.basePosition, AT.checked)
+  setUint32(bytes, AT.magic, BATCH_MAGIC)
+  setUint32(bytes, AT.length, bytes.length)
+  for (let at = AT.crc; at < AT.checked; at += 4) setUint32(bytes, at, 0)
   bytes[AT.version] = attributes & ATTRIBUTE.packed ? PACKED_BATCH_VERSION : BATCH_VERSION
   bytes[AT.flags] =
     (attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
@@ -57,7 +58,7 @@ export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEn
     (attributes & ATTRIBUTE.beforeWill ? BATCH_FLAG.beforeWill : 0) |
     (followsPassed ? BATCH_FLAG.followsPassed : 0) |
     (content.qosMax << BATCH_FLAG.qosShift)
-  bytes.writeUInt16BE(content.topicCount, AT.topicCount)
-  bytes.writeUInt32BE(content.recordCount, AT.recordCount)
-  bytes.writeUInt32BE(recordsEnd - BATCH_HEADER_BYTES, AT.recordsLength)
+  setUint16(bytes, AT.topicCount, content.topicCount)
+  setUint32(bytes, AT.recordCount, content.recordCount)
+  setUint32(bytes, AT.recordsLength, recordsEnd - BATCH_HEADER_BYTES)
 }

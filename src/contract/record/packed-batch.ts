@@ -2,9 +2,10 @@
 // A batch of one packed record. Its size is known beforehand, so the payload is copied once, where the builder would copy it twice.
 import { crc32c } from '#base/binary/crc32c'
 import { joinCrc32c } from '#base/binary/crc32c-join'
-import { AT, BATCH_HEADER_BYTES, BATCH_MAGIC, PACKED_BATCH_VERSION, writeBatchHeader } from './batch-header.ts'
+import { packedRecordBytes, writePackedRecord } from './batch-builder.ts'
+import { AT, BATCH_HEADER_BYTES, BATCH_MAGIC, writeBatchHeader } from './batch-header.ts'
 import type { PackedFields } from './packed-record.ts'
-import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, packedRecordBytes, RecordBatch, writePackedRecord } from './record-batch.ts'
+import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, RecordBatch } from './record-batch.ts'
 
 /** A shorter entry is summed as fast as CRCs are joined. */
 const JOINED_BYTES_MIN = 1024
@@ -31,13 +32,12 @@ export function packedBatch(topic: string, fields: PackedFields, payload: Buffer
 }
 
 /**
- * The CRC-32C of an entry of a log. Where that begins with a packed batch, the CRC in the batch stands for the bytes that it covers: a batch that has
+ * The CRC-32C of an entry of a log. Where that begins with a batch, the CRC in the batch stands for the bytes that it covers: a batch that has
  * changed since it was summed is then found damaged when it is read.
  */
 export function checksumOfEntry(data: Buffer): number {
-  const isPacked =
-    data.length >= JOINED_BYTES_MIN && data.readUInt32BE(AT.magic) === BATCH_MAGIC && data[AT.version] === PACKED_BATCH_VERSION
-  const end = isPacked ? data.readUInt32BE(AT.length) : 0
+  const isLargeBatch = data.length >= JOINED_BYTES_MIN && data.readUInt32BE(AT.magic) === BATCH_MAGIC
+  const end = isLargeBatch ? data.readUInt32BE(AT.length) : 0
   if (end < BATCH_HEADER_BYTES || end > data.length) return crc32c(data)
   return crc32c(data, joinCrc32c(crc32c(data, 0, 0, AT.checked), data.readUInt32BE(AT.crc), end - AT.checked), end)
 }

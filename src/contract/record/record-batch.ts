@@ -15,15 +15,13 @@
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
 // A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
-import { assert } from '#base/assert'
-import { ByteCopier } from '#base/binary/byte-copier'
-import { getUint16, getUint32, readUint64, setUint16, setUint32, writeUint64 } from '#base/binary/bytes'
+import { getUint16, getUint32, readUint64, setUint32, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, PACKED_BATCH_VERSION, writeBatchHeader } from './batch-header.ts'
-import { PACKED_FIELDS_BYTES, type PackedFields, readPackedFields, writePackedFields } from './packed-record.ts'
-import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
+import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, PACKED_BATCH_VERSION } from './batch-header.ts'
+import { PACKED_FIELDS_BYTES, type PackedFields, readPackedFields } from './packed-record.ts'
+import { ATTRIBUTE } from './record-fields.ts'
 
 export { ATTRIBUTE, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION }
 
@@ -41,20 +39,22 @@ export const KEY_BYTES_MAX = 0xffff
 /** Nobody: the publisher of messages the server itself makes. */
 export const PUBLISHER_NONE = 0
 
-/** An encoded batch. Immutable but for the three fields that the leader sets when it appends. */
+/** An encoded batch. Immutable but for its CRC and the three fields that the leader sets when it appends. */
 export class RecordBatch {
   readonly bytes: Buffer
   readonly recordCount: number
   readonly topics: readonly string[]
   /** So many bytes behind `bytes`, in the same memory, are used by nobody else. */
   readonly room: number
+  #isSealed: boolean
 
   /** Wraps bytes known to be good. Bytes from a disk or a peer go through `parse`. */
-  constructor(bytes: Buffer, topics: readonly string[], room = 0) {
+  constructor(bytes: Buffer, topics: readonly string[], room = 0, isSealed = true) {
     this.bytes = bytes
-    this.recordCount = bytes.readUInt32BE(AT.recordCount)
+    this.recordCount = getUint32(bytes, AT.recordCount)
     this.topics = topics
     this.room = room
+    this.#isSealed = isSealed
   }
 
   get basePosition(): number {
@@ -106,12 +106,19 @@ export class RecordBatch {
 
   /** Where the records end and the topics begin. */
   get recordsEnd(): number {
-    return BATCH_HEADER_BYTES + this.bytes.readUInt32BE(AT.recordsLength)
+    return BATCH_HEADER_BYTES + getUint32(this.bytes, AT.recordsLength)
   }
 
   /** The same in memory of its own, with so much room behind it. */
   copy(room = 0): RecordBatch {
-    return new RecordBatch(ownCopy(this.bytes, this.bytes.length, room), this.topics, room)
+    return new RecordBatch(ownCopy(this.bytes, this.bytes.length, room), this.topics, room, this.#isSealed)
+  }
+
+  /** Gives it its CRC, if it has none yet: a batch of a log in memory needs one only when it leaves the process. */
+  seal(): this {
+    if (!this.#isSealed) setUint32(this.bytes, AT.crc, crc32c(this.bytes, 0, AT.checked))
+    this.#isSealed = true
+    return this
   }
 
   /** Stamps what only the leader knows. Outside of the CRC. */
@@ -125,9 +132,10 @@ export class RecordBatch {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.passed) !== 0
   }
 
-  /** Leaves sequences and retained values to the node that took the messages. For batches that stay in memory, since the CRC does not fit any more. */
+  /** Leaves sequences and retained values to the node that took the messages. */
   markPassed(): void {
     this.bytes[AT.flags] = ((this.bytes[AT.flags] as number) & ~(BATCH_FLAG.retained | BATCH_FLAG.sequences)) | BATCH_FLAG.passed
+    this.#isSealed = false
   }
 
   /** Checks length, version, CRC and structure before anything is believed. Throws dataDamaged or dataVersion. */
@@ -286,207 +294,7 @@ export class RecordCursor {
 
 const EMPTY = Buffer.alloc(0)
 
-/** A larger buffer is given up after a small batch: one large batch must not cost its memory for ever. */
-const BUFFER_KEPT_BYTES_MAX = 128 * 1024
-
-/** Builds batches, one after the other. Copies what it is given: the caller's buffers are free at once. */
-export class RecordBatchBuilder {
-  /** Of the batch being built. */
-  followsPassed = false
-  #bytes: Buffer
-  #at = BATCH_HEADER_BYTES
-  #recordCount = 0
-  #qosMax = 0
-  /** Attributes that any record so far has. */
-  #attributes = 0
-  #topics: string[] = []
-  readonly #topicIndex = new Map<string, number>()
-  /** The index that was looked up last: the messages of one chunk mostly have one topic. */
-  #lastTopic = 0
-  readonly #copier = new ByteCopier()
-
-  constructor(initialBytes = 4096) {
-    this.#bytes = Buffer.allocUnsafe(initialBytes)
-  }
-
-  get recordCount(): number {
-    return this.#recordCount
-  }
-
-  /** Bytes so far, without the topics. */
-  get size(): number {
-    return this.#at
-  }
-
-  /** Index of a topic in the batch being built; -1 when no further topic fits. */
-  topic(name: string): number {
-    if (this.#lastTopic < this.#topics.length && this.#topics[this.#lastTopic] === name) return this.#lastTopic
-    const known = this.#topicIndex.get(name)
-    if (known !== undefined) {
-      this.#lastTopic = known
-      return known
-    }
-    if (this.#topics.length === BATCH_TOPICS_MAX) return -1
-    this.#topicIndex.set(name, this.#topics.length)
-    return this.#topics.push(name) - 1
-  }
-
-  /**
-   * Appends a record whose payload is `source[start, end)`. Returns its index in the batch. `delta` is given only when records are copied with gaps, `key` is of
-   * at most KEY_BYTES_MAX bytes and written only when the attributes say so, as is `epoch`.
-   */
-  append(
-    topic: number,
-    attributes: number,
-    publisher: number,
-    expiryMs: number,
-    sequence: number,
-    headers: Buffer,
-    source: Buffer,
-    start: number,
-    end: number,
-    delta = this.#recordCount,
-    key = EMPTY,
-    epoch = 0,
-  ): number {
-    const payload = end - start
-    const optional = attributes & ~(ATTRIBUTE.qosMask | ATTRIBUTE.retain)
-    const length = RECORD_HEADER_BYTES + payload + (optional === 0 ? 0 : optionalBytes(optional, headers, key))
-    const bytes = this.#room(length)
-    let at = this.#at
-    setUint32(bytes, at, length)
-    setUint16(bytes, at + 4, topic)
-    setUint16(bytes, at + 6, attributes)
-    setUint32(bytes, at + 8, delta)
-    setUint32(bytes, at + 12, publisher / 0x1_0000_0000)
-    setUint32(bytes, at + 16, publisher)
-    at += RECORD_HEADER_BYTES
-    if (optional !== 0) at = writeOptional(bytes, at, optional, expiryMs, sequence, epoch, headers, key)
-    this.#at = this.#copier.copy(bytes, at, source, start, end)
-    this.#note(attributes)
-    return this.#recordCount++
-  }
-
-  /** Appends a packed record. `delta` as in `append`. */
-  appendPacked(topic: number, fields: PackedFields, payload: Buffer, delta = this.#recordCount): void {
-    const length = packedRecordBytes(payload)
-    writePackedRecord(this.#room(length), this.#at, { topic, delta }, fields, payload)
-    this.#at += length
-    this.#note(PACKED_ATTRIBUTES)
-    this.#recordCount += fields.count
-  }
-
-  #note(attributes: number): void {
-    this.#attributes |= attributes
-    const qos = attributes & ATTRIBUTE.qosMask
-    if (qos > this.#qosMax) this.#qosMax = qos
-  }
-
-  /** Highest QoS among the records so far. */
-  get qosMax(): number {
-    return this.#qosMax
-  }
-
-  /** A log in memory keeps no batch that is of QoS 0 alone. This one is kept, if it has any record: somebody will read it from there. */
-  keep(): void {
-    if (this.#qosMax === 0) this.#qosMax = 1
-  }
-
-  /** Copies the current record of `cursor`, a record of `batch`, keeping its distance to `basePosition`. */
-  copy(batch: RecordBatch, cursor: RecordCursor, topic: number, basePosition: number): void {
-    const length = cursor.end - cursor.start
-    const bytes = this.#room(length)
-    batch.bytes.copy(bytes, this.#at, cursor.start, cursor.end)
-    bytes.writeUInt16BE(topic, this.#at + 4)
-    bytes.writeUInt32BE(cursor.position - basePosition, this.#at + 8)
-    this.#at += length
-    this.#note(cursor.attributes)
-    this.#recordCount += cursor.count
-  }
-
-  /** Copies the records `source[start, end)`, which are known to be good. All get the topic, and their distances to the base position grow by `shift`. */
-  copySpan(source: Buffer, start: number, end: number, topic: number, shift: number): void {
-    const bytes = this.#room(end - start)
-    const last = this.#at + end - start
-    source.copy(bytes, this.#at, start, end)
-    for (let at = this.#at; at < last; ) {
-      setUint16(bytes, at + 4, topic)
-      setUint32(bytes, at + 8, getUint32(bytes, at + 8) + shift)
-      this.#note(getUint16(bytes, at + 6))
-      const length = getUint32(bytes, at)
-      assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'records that are copied lie one after the other')
-      this.#recordCount += positionsAt(bytes, at)
-      at += length
-    }
-    this.#at = last
-  }
-
-  /** The batch, sealed with its CRC; the builder is empty again. */
-  build(): RecordBatch {
-    assert(this.#recordCount > 0, 'a batch has at least one record')
-    const recordsEnd = this.#at
-    for (const topic of this.#topics) {
-      const size = Buffer.byteLength(topic)
-      const bytes = this.#room(2 + size)
-      bytes.writeUInt16BE(size, this.#at)
-      bytes.write(topic, this.#at + 2, 'utf8')
-      this.#at += 2 + size
-    }
-    // A batch that leaves room is copied out, and not into Node's pool: for as long as it is kept, in the tail for example, it would hold the whole
-    // buffer, or a whole slab of the pool, and nobody counts that.
-    const small = this.#at + (this.#at >>> 3) < this.#bytes.length
-    const bytes = small ? ownCopy(this.#bytes, this.#at, ENTRY_ROOM_BYTES) : this.#bytes.subarray(0, this.#at)
-    const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: this.#topics.length, recordCount: this.#recordCount }
-    writeBatchHeader(bytes, content, recordsEnd, this.followsPassed)
-    bytes.writeUInt32BE(crc32c(bytes, 0, AT.checked), AT.crc)
-    const batch = new RecordBatch(bytes, this.#topics, small ? ENTRY_ROOM_BYTES : this.#bytes.length - this.#at)
-    this.#reset(small)
-    return batch
-  }
-
-  /** Unless they were copied, the bytes now belong to the batch; the next one is expected to be about as large. */
-  #reset(copied: boolean): void {
-    if (!copied || this.#bytes.length > BUFFER_KEPT_BYTES_MAX)
-      this.#bytes = Buffer.allocUnsafeSlow(Math.max(4096, Math.min(this.#at + (this.#at >>> 2), 1 << 20)))
-    this.#at = BATCH_HEADER_BYTES
-    this.#recordCount = 0
-    this.#qosMax = 0
-    this.#attributes = 0
-    this.followsPassed = false
-    this.#topics = []
-    this.#topicIndex.clear()
-    this.#copier.forget()
-  }
-
-  #room(length: number): Buffer {
-    if (this.#at + length > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, this.#at + length + 1024))
-      this.#bytes.copy(larger, 0, 0, this.#at)
-      this.#bytes = larger
-    }
-    return this.#bytes
-  }
-}
-
-export const packedRecordBytes = (payload: Buffer): number => RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES + payload.length
-
-export function writePackedRecord(
-  bytes: Buffer,
-  at: number,
-  { topic, delta }: { readonly topic: number; readonly delta: number },
-  fields: PackedFields,
-  payload: Buffer,
-): void {
-  bytes.writeUInt32BE(packedRecordBytes(payload), at)
-  bytes.writeUInt16BE(topic, at + 4)
-  bytes.writeUInt16BE(PACKED_ATTRIBUTES, at + 6)
-  bytes.writeUInt32BE(delta, at + 8)
-  writeUint64(bytes, PUBLISHER_NONE, at + 12)
-  writePackedFields(bytes, at + RECORD_HEADER_BYTES, fields)
-  payload.copy(bytes, at + RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES)
-}
-
-function ownCopy(bytes: Buffer, size: number, room: number): Buffer {
+export function ownCopy(bytes: Buffer, size: number, room: number): Buffer {
   const memory = Buffer.allocUnsafeSlow(size + room)
   bytes.copy(memory, 0, 0, size)
   return memory.subarray(0, size)

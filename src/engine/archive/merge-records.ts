@@ -2,7 +2,8 @@
 // Puts records that were read in several places into the order of the log, each once.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 /** For each topic of a batch, the position before which its records are left out; undefined when none is. */
 export type LeftOut = (batch: RecordBatch) => readonly Position[] | undefined

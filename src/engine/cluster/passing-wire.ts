@@ -84,7 +84,7 @@ function decodeProbing(frame: Buffer): Probing | undefined {
 }
 
 export function encodeBatch(log: LogId, batch: RecordBatch): Gathered {
-  const writer = behindHeader(HEADER_BYTES, batch.bytes)
+  const writer = behindHeader(HEADER_BYTES, batch.seal().bytes)
   writeHeader(writer.small, KIND.batch, log)
   return writer.finish()
 }

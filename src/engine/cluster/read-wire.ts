@@ -59,7 +59,7 @@ export function encodeBatches(batches: readonly RecordBatch[], value?: unknown):
   const head = Buffer.from(JSON.stringify({ value, sizes: batches.map((batch) => batch.bytes.length) }))
   const length = Buffer.allocUnsafe(4)
   length.writeUInt32BE(head.length)
-  return Buffer.concat([length, head, ...batches.map((batch) => batch.bytes)])
+  return Buffer.concat([length, head, ...batches.map((batch) => batch.seal().bytes)])
 }
 
 /** Throws dataDamaged and dataVersion. */

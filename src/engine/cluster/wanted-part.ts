@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cuts a batch down to the topics that another node wants, so that the work for a message grows with the nodes that want it, and not with all nodes.
 import { must } from '#base/assert'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 /** Making a new batch costs more than sending so few bytes. */
 const CUT_BYTES_MIN = 4096

@@ -36,7 +36,7 @@ import { EntryBatches } from './store/entry-batches.ts'
 import type { EntryCache } from './store/entry-cache.ts'
 import { EntryRecords } from './store/entry-records.ts'
 import { encodeHolding } from './store/key-layout.ts'
-import { StateWriter, type WriterSource } from './store/state-writer.ts'
+import { type BacklogBounds, StateWriter, type WriterSource } from './store/state-writer.ts'
 import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
 import type { PublisherSequence } from './store/stored-sequences.ts'
@@ -79,8 +79,7 @@ export interface StripeShare {
   readonly chunkBuilder: ChunkWriter
   readonly entryCache: EntryCache
   readonly unpacker: Unpacker
-  /** Bytes that may wait for the store before applying waits too. */
-  readonly backlogBytesMax: number
+  readonly backlog: BacklogBounds
   /** False on a node without data: of a stored log it keeps the newest records, in memory, and the rest is read from other nodes. */
   readonly keepsRecords: boolean
   /** Undefined on a node without others. */
@@ -158,7 +157,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
         this.entries === undefined
           ? new RunRecords(stored, start)
           : new EntryRecords(stored, dictionary, this.entries, () => this.#neededFrom)
-      const writer = new StateWriter(kv, clock, crash, stored.keys, share.chunkBuilder, dictionary, this, share.backlogBytesMax)
+      const writer = new StateWriter(kv, clock, crash, stored.keys, share.chunkBuilder, dictionary, this, share.backlog)
       this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords() }
     }
     this.catchUp = new CatchUp(this, share.metrics.plans, share.unpacker)

@@ -20,6 +20,8 @@ export interface EngineOptions {
   readonly memoryBytes: number
   /** Bound of the recent records kept in memory of the rocksdb logs, over all of them, and of the segment logs. */
   readonly tailBytes: number
+  /** How long applied batches wait to be written to the store together. Without it as long as a chunk may span, since a write costs as much as several lone messages. */
+  readonly lingerMs?: number
   readonly retention: EngineRetention
   /** False on a node without data, which keeps the newest records in memory. True by default. */
   readonly keepsRecords?: boolean
@@ -52,7 +54,7 @@ export interface EngineRetention {
 
 export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe'>
 
-/** A log whose group is to be created by the composition: durable for rocksdb, ephemeral for memory, in the segments for segment. */
+/** A log whose group is to be created by the composition: durable for rocksdb, in the segments for segment. One in memory gets a `MemoryProposer` instead. */
 export interface EngineMachine extends LogDescription {
   readonly machine: StateMachine
 }

@@ -3,7 +3,7 @@
 import type { NodeId } from '#base/port/peer-transport'
 import type { StorageType } from '#contract/client/engine-client'
 import type { Unpacker } from '../log/read/unpacker.ts'
-import { ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
+import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
 import { ReferenceBuilder } from '../log/store/reference-builder.ts'
 import type { CommitListener, StripeShare } from '../log/stripe-machine.ts'
@@ -21,7 +21,7 @@ export type StripeShares = Readonly<Record<StorageType, StripeShare>>
 /** `listenerOf`: who is told of the batches of a storage type. `node`: undefined for one without others. */
 export function createStripeShares(
   ports: EnginePorts,
-  { tailBytes, memoryBytes, keepsRecords = true, reserve }: Pick<EngineOptions, 'tailBytes' | 'memoryBytes' | 'keepsRecords' | 'reserve'>,
+  { tailBytes, memoryBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
   meta: EngineMeta,
   listenerOf: (storage: StorageType) => CommitListener,
   unpacker: Unpacker,
@@ -37,7 +37,7 @@ export function createStripeShares(
     chunkBuilder,
     entryCache,
     unpacker,
-    backlogBytesMax: BACKLOG_BYTES_MAX,
+    backlog: { bytesMax: BACKLOG_BYTES_MAX, lingerMs },
     keepsRecords,
     node,
     reserve,

@@ -4,7 +4,8 @@
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
-import { ATTRIBUTE, RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE } from '#contract/record/record-batch'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { deadLetterOf } from './dead-letter.ts'
@@ -38,6 +39,7 @@ const SWITCH_FAILED: LogId = -2
 
 class Lane {
   readonly log: LogId
+  readonly isInMemory: boolean
   readonly builder = new RecordBatchBuilder()
   /** Parallel to each other, for the records that somebody waits for. */
   owners: PublishOwner[] = []
@@ -58,15 +60,16 @@ class Lane {
   /** Batches up to this one have reached whoever listens, or never will. */
   settled = 0
 
-  constructor(log: LogId) {
+  constructor(log: LogId, isInMemory: boolean) {
     this.log = log
+    this.isInMemory = isInMemory
   }
 }
 
 export class Publisher {
   readonly retainedWrites = new RetainedWrites()
   readonly traffic: TopicTraffic
-  readonly #store: Pick<ShardStore, 'append'>
+  readonly #store: Pick<ShardStore, 'append' | 'describe'>
   readonly #clock: Clock
   readonly #quota: RetainedQuota | undefined
   /** Called when a log turns out to be gone: shards must be placed again. */
@@ -83,7 +86,7 @@ export class Publisher {
   readonly #memory: Pick<Memory, 'noteBulk'> | undefined
 
   constructor(
-    store: Pick<ShardStore, 'append'>,
+    store: Pick<ShardStore, 'append' | 'describe'>,
     clock: Clock,
     logRemoved: () => void,
     quota?: RetainedQuota,
@@ -190,7 +193,7 @@ export class Publisher {
   }
 
   #newLane(log: LogId): Lane {
-    const lane = new Lane(log)
+    const lane = new Lane(log, this.#store.describe(log)?.storage === 'memory')
     if (log < PROVISIONAL_LOGS) this.#lanes[log] = lane
     else this.#provisional.set(log, lane)
     return lane
@@ -221,7 +224,7 @@ export class Publisher {
     if (this.#laggards.any && this.#laggards.has(lane.log)) lane.builder.keep()
     lane.builder.followsPassed = switched !== undefined
     const number = lane.batch++
-    const batch = lane.builder.build()
+    const batch = lane.isInMemory ? lane.builder.buildFleeting() : lane.builder.build()
     this.traffic.note(batch)
     const bytes = batch.bytes.length
     this.#memory?.noteBulk?.(bytes)

@@ -2,6 +2,7 @@
 // Where the groups of this node meet the other nodes: what they send leaves at the end of each job in one frame for each peer and class of traffic,
 // and what arrives goes to its group.
 import { messageOf } from '#base/error'
+import { soon } from '#base/pace/soon'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
@@ -188,10 +189,10 @@ export class PeerHub implements TransportHandler {
   #schedule(): void {
     if (this.#scheduled || !this.#started) return
     this.#scheduled = true
-    queueMicrotask(() => this.#flush())
+    soon(this.#flush)
   }
 
-  #flush(): void {
+  readonly #flush = (): void => {
     this.#scheduled = false
     if (!this.#started) return
     const dirty = this.#dirty

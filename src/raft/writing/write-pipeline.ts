@@ -3,6 +3,7 @@
 // makes the next one. So batches grow by themselves while the disk is busy (D7, M1).
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { soon } from '#base/pace/soon'
 import type { Clock } from '#base/port/clock'
 import type { Histogram, Metrics } from '#base/port/metrics'
 import type { Ready } from '../core/ready.ts'
@@ -111,10 +112,10 @@ export class WritePipeline {
   #wake(): void {
     if (this.#state !== 'idle') return
     this.#state = 'scheduled'
-    queueMicrotask(() => this.#drain())
+    soon(this.#drain)
   }
 
-  #drain(): void {
+  readonly #drain = (): void => {
     if (this.#state === 'halted') return
     this.#state = 'idle'
     const singles = this.#singles

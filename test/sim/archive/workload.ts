@@ -2,7 +2,7 @@
 // What is done with the engines of a run with archives: appends, readers that begin anywhere and move between nodes, and an operator who changes settings and removes topics.
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { TopicTable } from '#contract/client/topic-settings-client'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
 import type { SimRandom } from '../random.ts'
 import { type ArchiveCluster, settingsOf } from './archive-cluster.ts'

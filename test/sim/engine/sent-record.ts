@@ -2,7 +2,8 @@
 // One record of the workload, and all that its sender knows of what became of it.
 import { assert } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
-import { ATTRIBUTE, type RecordBatch, type RecordBatchBuilder, type RecordCursor } from '#contract/record/record-batch'
+import type { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, type RecordBatch, type RecordCursor } from '#contract/record/record-batch'
 
 const ID_BYTES = 4
 

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { ATTRIBUTE, BATCH_TOPICS_MAX, KEY_BYTES_MAX, RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, BATCH_TOPICS_MAX, KEY_BYTES_MAX, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 const NO_HEADERS = Buffer.alloc(0)
 
@@ -154,4 +155,21 @@ test('a builder takes as many topics as an index can name, and says when it is f
   for (let at = 0; at < BATCH_TOPICS_MAX; at++) assert.equal(builder.topic(`t${at}`), at)
   assert.equal(builder.topic('one more'), -1)
   assert.equal(builder.topic('t3'), 3)
+})
+
+test('D-407: a batch for a log in memory equals any other once it is sealed, also after it was marked as passed', () => {
+  const filled = (qos: number): RecordBatchBuilder => {
+    const builder = new RecordBatchBuilder()
+    for (const topic of ['a', 'größe', 'a', '温度', 'b', 'größe'])
+      builder.append(builder.topic(topic), qos, 1, 0, -1, NO_HEADERS, Buffer.from(topic), 0, 1)
+    return builder
+  }
+  for (const qos of [0, 1]) {
+    const fleeting = filled(qos).buildFleeting()
+    assert.throws(() => RecordBatch.parse(fleeting.bytes), /CRC/)
+    assert.deepEqual(fleeting.copy().seal().bytes, filled(qos).build().bytes)
+    assert.deepEqual(RecordBatch.parse(fleeting.seal().bytes).topics, ['a', 'größe', '温度', 'b'])
+    fleeting.markPassed()
+    assert.equal(RecordBatch.parse(fleeting.seal().bytes).isPassed, true)
+  }
 })

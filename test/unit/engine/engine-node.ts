@@ -6,7 +6,8 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { AppendOutcome, LogId, TailSink } from '#contract/client/engine-client'
 import type { RetainedWrite } from '#contract/client/meta-client'
-import { ATTRIBUTE, RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type EngineClusterOptions, type EngineOptions, EngineService, type SegmentStore } from '#engine'
 import type { Entry } from '#raft'
 import { FakeCatalogue, FakeLogGroups } from './fake-log-groups.ts'
@@ -156,6 +157,7 @@ export class EngineNode {
         stripes: options.stripes ?? 1,
         memoryBytes: options.memoryBytes ?? 1 << 20,
         tailBytes: options.tailBytes ?? 1 << 20,
+        lingerMs: 20,
         retention: options.retention ?? { maxAgeMs: 0, maxBytes: 0, intervalMs: 60_000 },
         scrubRate: options.scrubRate ?? 0,
         ...(options.scrubbed && { scrubbed: options.scrubbed }),

@@ -2,8 +2,9 @@
 // Packed records in a format of the tests: their payload is a JSON list of messages.
 import type { LogId } from '#contract/client/engine-client'
 import type { KeepsMessage, PackedFormat, Remainder } from '#contract/client/partition-client'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
-import { ATTRIBUTE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 /** Distance to the position of the record, key, and value; null says that the key is gone. */
 type Message = readonly [delta: number, key: string, value: string | null]

@@ -13,7 +13,8 @@ import type {
   StorageType,
   TailSink,
 } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
 
 export const DURABLE: LogId = 0

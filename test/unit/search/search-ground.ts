@@ -3,7 +3,8 @@
 import type { Threads } from '#base/port/threads'
 import { matches } from '#base/topic-filter'
 import type { LogDescription, ReadRequest, ReadResult } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import type { RecordBatch } from '#contract/record/record-batch'
 import { Sieve, type SieveJob } from '#search'
 
 export interface Stored {

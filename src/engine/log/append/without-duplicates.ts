@@ -2,7 +2,8 @@
 // Takes the records out of a batch whose sequences the log knows already.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { SequenceTable } from './sequence-table.ts'
 
 /** `sequences` has the new ones of the batch at the positions that their records get from `base` on. Undefined when all records are duplicates. */

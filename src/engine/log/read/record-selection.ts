@@ -3,7 +3,8 @@
 import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
-import { ATTRIBUTE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { FilterSet } from './filter-set.ts'
 
 /** Records with a position in [from, to), and, when given, among `positions` and with that key, whose topic matches. A packed record is wanted whole when any of its positions is. */

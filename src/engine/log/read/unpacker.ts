@@ -4,7 +4,8 @@
 import { must } from '#base/assert'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PackedFormat } from '#contract/client/partition-client'
-import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
 /** What a kept batch costs beside its bytes. An estimate. */

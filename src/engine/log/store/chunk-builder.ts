@@ -4,7 +4,8 @@
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Topic } from '../topic/topic.ts'
 import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
 

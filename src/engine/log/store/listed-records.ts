@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A whole entry of a segment log without the records that were removed from the index: their bytes stay in the file until it goes, and nobody may read them.
 import { must } from '#base/assert'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 export class ListedRecords {
   readonly #builder = new RecordBatchBuilder()

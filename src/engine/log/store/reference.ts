@@ -11,6 +11,8 @@
 // position of the entry to that of the entry before, or to that of the chunk; a piece that goes on in the same entry has none. `gap` counts from the end of the
 // piece before, or from the end of the header of the batch. Both checksums begin with the key, so that a reference and records of another place are neither.
 
+import { copyBytes } from '#base/binary/byte-copier'
+import { setUint32 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -143,10 +145,10 @@ export class ReferenceWriter {
 
   /** The value for this key. */
   finish(key: Buffer): Buffer {
-    const value = Buffer.allocUnsafeSlow(this.#at)
-    this.#bytes.copy(value, 0, 0, this.#at)
-    if (value[4] === KIND.pieces) value.writeUInt32BE(this.#sum, this.#sumAt)
-    value.writeUInt32BE(crc32c(value, keySum(key), 4), 0)
+    const value = Buffer.allocUnsafe(this.#at)
+    copyBytes(value, 0, this.#bytes, 0, this.#at)
+    if (value[4] === KIND.pieces) setUint32(value, this.#sumAt, this.#sum)
+    setUint32(value, 0, crc32c(value, keySum(key), 4))
     return value
   }
 

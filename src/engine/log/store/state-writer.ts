@@ -14,9 +14,7 @@ import { encodeState, encodeTopic, encodeWriter, type LogKeys, type StoredState 
 import { addRecordKeys } from './record-keys.ts'
 import { type PublisherSequence, StoredSequences } from './stored-sequences.ts'
 
-/** How long applied batches wait for company. */
-const LINGER_MS = 20
-/** This many bytes do not wait. */
+/** This many bytes do not wait for company. */
 const FLUSH_BYTES = 256 * 1024
 /** Bounds one write, and so the time for which building it holds up the loop. */
 const WRITE_BYTES_MAX = 256 * 1024
@@ -54,6 +52,14 @@ export interface WriterSource {
   onStored(end: Position): void
 }
 
+/** Of what is applied, and not in the store yet. */
+export interface BacklogBounds {
+  /** Above it, applying waits too. */
+  readonly bytesMax: number
+  /** How long applied batches wait for company. */
+  readonly lingerMs: number
+}
+
 interface SyncWaiter {
   readonly index: number
   readonly done: (index: number) => void
@@ -67,7 +73,7 @@ export class StateWriter {
   readonly #chunk: ChunkWriter
   readonly #dictionary: TopicDictionary
   readonly #source: WriterSource
-  readonly #backlogBytesMax: number
+  readonly #backlog: BacklogBounds
   readonly #cursor = new RecordCursor()
   readonly #sequences = new StoredSequences()
   #queue: AppliedEntry[] = []
@@ -93,7 +99,7 @@ export class StateWriter {
     chunk: ChunkWriter,
     dictionary: TopicDictionary,
     source: WriterSource,
-    backlogBytesMax: number,
+    backlog: BacklogBounds,
   ) {
     this.#kv = kv
     this.#clock = clock
@@ -102,7 +108,7 @@ export class StateWriter {
     this.#chunk = chunk
     this.#dictionary = dictionary
     this.#source = source
-    this.#backlogBytesMax = backlogBytesMax
+    this.#backlog = backlog
   }
 
   /** Bytes of batches that the store does not have yet. */
@@ -160,14 +166,14 @@ export class StateWriter {
 
   /** Undefined while the backlog is within its bound; else resolves when it is again. */
   room(): Promise<void> | undefined {
-    if (this.#backlogBytes <= this.#backlogBytesMax) return undefined
+    if (this.#backlogBytes <= this.#backlog.bytesMax) return undefined
     return new Promise((resolve) => this.#roomWaiters.push(resolve))
   }
 
   #schedule(): void {
     if (this.#writing) return
     if (this.#backlogBytes >= FLUSH_BYTES) this.#write()
-    else this.#timer ??= this.#clock.after(LINGER_MS, () => this.#write())
+    else this.#timer ??= this.#clock.after(this.#backlog.lingerMs, () => this.#write())
   }
 
   #write(): void {
@@ -203,7 +209,7 @@ export class StateWriter {
     this.#source.onStored(end)
     this.#syncWaiters = this.#syncWaiters.filter((waiter) => !covered.includes(waiter))
     for (const waiter of covered) waiter.done(index)
-    if (this.#backlogBytes <= this.#backlogBytesMax) for (const resolve of this.#roomWaiters.splice(0)) resolve()
+    if (this.#backlogBytes <= this.#backlog.bytesMax) for (const resolve of this.#roomWaiters.splice(0)) resolve()
   }
 
   #countOfNext(): number {

@@ -2,7 +2,8 @@
 // A shared group as the sessions of one node of a cluster know it, wherever it is handed out. It knows what its members here have, and tells it to every broker that comes to hand the
 // group out.
 import type { LogId, Position } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSource, UnsavedCursors } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
 import { asUnsent, type HeldRecord, type Holdings, type LastingRecord, type SessionEpoch } from '../held-record.ts'

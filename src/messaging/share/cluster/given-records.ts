@@ -2,7 +2,8 @@
 // Gathers what a broker hands out to members of one other node in a turn of the loop: a frame for each log.
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder, type RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { encodeGiven } from './share-wire.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024

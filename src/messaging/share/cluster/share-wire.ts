@@ -149,7 +149,7 @@ export function encodeGiven(log: LogId, seats: readonly number[], batch: RecordB
   frame.writeUInt32BE(log, 1)
   frame.writeUInt32BE(seats.length, 5)
   for (let at = 0; at < seats.length; at++) frame.writeUInt32BE(seats[at] as number, GIVEN_HEADER_BYTES + 4 * at)
-  batch.bytes.copy(frame, records)
+  batch.seal().bytes.copy(frame, records)
   return frame
 }
 

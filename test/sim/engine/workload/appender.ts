@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends batches for an actor, and notes what became of their records: answered once, never within the call, and always before an orderly stop has ended.
 import type { AppendOutcome } from '#contract/client/engine-client'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineNode, EngineProcess } from '../engine-node.ts'
 import { encodeRecords, type SentRecord } from '../sent-record.ts'

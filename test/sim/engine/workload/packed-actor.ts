@@ -2,8 +2,8 @@
 // A producer of packed records that numbers its messages, as Kafka's idempotent producers do: five batches on their way to one log, each sent again until it is acknowledged, and
 // now and then once more after that.
 import type { AppendOutcome } from '#contract/client/engine-client'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type PackedFields, SEQUENCE_MAX, sequenceAfter } from '#contract/record/packed-record'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
 import type { SimRandom } from '../../random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import type { RecordBatch } from '#contract/record/record-batch'
 import { AppendLane, type LeaderAnswer } from '../../../../src/engine/cluster/append-lane.ts'
 
 interface Sent {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { WantedPart } from '../../../../src/engine/cluster/wanted-part.ts'
 import { InterestTable } from '../../../../src/engine/interest/interest-table.ts'
 

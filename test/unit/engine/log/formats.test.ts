@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
-import { ATTRIBUTE, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, RecordCursor } from '#contract/record/record-batch'
 import { batchBytesOf, entryNumberOf, numberedEntry } from '../../../../src/engine/log/append/append-number.ts'
 import {
   decodeControl,

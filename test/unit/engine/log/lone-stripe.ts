@@ -65,7 +65,7 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     chunkBuilder: storage === 'segment' ? new ReferenceBuilder() : new ChunkBuilder(),
     entryCache: new EntryCache(1 << 20),
     unpacker,
-    backlogBytesMax: 1 << 24,
+    backlog: { bytesMax: 1 << 24, lingerMs: 20 },
     keepsRecords: true,
     node: options.node,
   })

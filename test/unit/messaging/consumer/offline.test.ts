@@ -2,7 +2,8 @@
 // Q20: what a client that comes back does not get is decided by declared limits, the oldest first, and counted.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ATTRIBUTE, RecordBatchBuilder } from '../../../../src/contract/record/record-batch.ts'
+import { RecordBatchBuilder } from '../../../../src/contract/record/batch-builder.ts'
+import { ATTRIBUTE } from '../../../../src/contract/record/record-batch.ts'
 import { type BacklogOwner, measureBacklog, type OfflineLimits } from '../../../../src/messaging/consumer/offline.ts'
 import { batchOf, DURABLE, FakeShardStore } from '../shard-store-fake.ts'
 

@@ -13,7 +13,8 @@ import type {
   StorageType,
   TailSink,
 } from '#contract/client/engine-client'
-import { ATTRIBUTE, type RecordBatch, RecordBatchBuilder, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
 
 /** One record as a batch of its own. */

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Position, ReadResult } from '#contract/client/engine-client'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { LogChecker, RecordBook } from '../../../sim/engine/checker/log-checker.ts'
 import { checkFetch, checkPositionAt, checkRead, wantedByFilters } from '../../../sim/engine/checker/read-checker.ts'
 import { RemovalRules } from '../../../sim/engine/checker/removal-rules.ts'

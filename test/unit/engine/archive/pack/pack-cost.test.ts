@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
 import { FilterSet } from '../../../../../src/engine/log/read/filter-set.ts'
 import { HandClock } from '../../../hand-clock.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KvOperation, KvPair } from '#base/port/kv'
-import { RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { continuesPacks, KnownLogs, RestoredLog, searchPacks } from '#engine'
 import { NodeClock } from '#runtime'
 import { writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'

@@ -2,7 +2,8 @@
 // Topics, logs and a client for the services that produce and fetch. What takes time in a node waits here until the test lets it go on.
 import { setImmediate } from 'node:timers/promises'
 import type { LogDescription, LogId, ReadRequest, ReadResult } from '#contract/client/engine-client'
-import { type RecordBatch, RecordBatchBuilder } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import type { RecordBatch } from '#contract/record/record-batch'
 import { decodeMessageProperties, encodeMessageProperties } from '#protocol'
 import { BATCH_AT } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import type { Call, Caller, Rights } from '../../../../../src/protocol/kafka/service.ts'

@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts batches together; `record-batch` has their grammar. Every message passes through `append` and every lone one through `build`, so both keep away from
+// the methods of Buffer where a loop will do: these check their arguments, and many call into C++.
+import { assert } from '#base/assert'
+import { ByteCopier, copyBytes } from '#base/binary/byte-copier'
+import { getUint16, getUint32, setUint16, setUint32, writeUint64 } from '#base/binary/bytes'
+import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
+import { PACKED_FIELDS_BYTES, type PackedFields, writePackedFields } from './packed-record.ts'
+import {
+  BATCH_TOPICS_MAX,
+  ENTRY_ROOM_BYTES,
+  ownCopy,
+  PACKED_ATTRIBUTES,
+  PUBLISHER_NONE,
+  positionsAt,
+  RECORD_HEADER_BYTES,
+  RecordBatch,
+  type RecordCursor,
+} from './record-batch.ts'
+import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
+
+const EMPTY = Buffer.alloc(0)
+/** A larger buffer is given up after a small batch: one large batch must not cost its memory for ever. */
+const BUFFER_KEPT_BYTES_MAX = 128 * 1024
+
+/** Builds batches, one after the other. Copies what it is given: the caller's buffers are free at once. */
+export class RecordBatchBuilder {
+  /** Of the batch being built. */
+  followsPassed = false
+  #bytes: Buffer
+  #at = BATCH_HEADER_BYTES
+  #recordCount = 0
+  #qosMax = 0
+  /** Attributes that any record so far has. */
+  #attributes = 0
+  #topics: string[] = []
+  /** Of all but the first: most small batches have no other. */
+  readonly #topicIndex = new Map<string, number>()
+  /** The index that was looked up last: the messages of one chunk mostly have one topic. */
+  #lastTopic = 0
+  readonly #copier = new ByteCopier()
+
+  constructor(initialBytes = 4096) {
+    this.#bytes = Buffer.allocUnsafe(initialBytes)
+  }
+
+  get recordCount(): number {
+    return this.#recordCount
+  }
+
+  /** Bytes so far, without the topics. */
+  get size(): number {
+    return this.#at
+  }
+
+  /** Index of a topic in the batch being built; -1 when no further topic fits. */
+  topic(name: string): number {
+    if (this.#lastTopic < this.#topics.length && this.#topics[this.#lastTopic] === name) return this.#lastTopic
+    if (this.#topics.length === 0) {
+      this.#topics = [name]
+      this.#lastTopic = 0
+    } else if (this.#topics[0] === name) this.#lastTopic = 0
+    else {
+      const known = this.#topicIndex.get(name)
+      if (known === undefined && this.#topics.length === BATCH_TOPICS_MAX) return -1
+      this.#lastTopic = known ?? this.#topics.push(name) - 1
+      if (known === undefined) this.#topicIndex.set(name, this.#lastTopic)
+    }
+    return this.#lastTopic
+  }
+
+  /**
+   * Appends a record whose payload is `source[start, end)`. Returns its index in the batch. `delta` is given only when records are copied with gaps, `key` is of
+   * at most KEY_BYTES_MAX bytes and written only when the attributes say so, as is `epoch`.
+   */
+  append(
+    topic: number,
+    attributes: number,
+    publisher: number,
+    expiryMs: number,
+    sequence: number,
+    headers: Buffer,
+    source: Buffer,
+    start: number,
+    end: number,
+    delta = this.#recordCount,
+    key = EMPTY,
+    epoch = 0,
+  ): number {
+    const payload = end - start
+    const optional = attributes & ~(ATTRIBUTE.qosMask | ATTRIBUTE.retain)
+    const length = RECORD_HEADER_BYTES + payload + (optional === 0 ? 0 : optionalBytes(optional, headers, key))
+    const bytes = this.#room(length)
+    let at = this.#at
+    setUint32(bytes, at, length)
+    setUint16(bytes, at + 4, topic)
+    setUint16(bytes, at + 6, attributes)
+    setUint32(bytes, at + 8, delta)
+    setUint32(bytes, at + 12, publisher / 0x1_0000_0000)
+    setUint32(bytes, at + 16, publisher)
+    at += RECORD_HEADER_BYTES
+    if (optional !== 0) at = writeOptional(bytes, at, optional, expiryMs, sequence, epoch, headers, key)
+    this.#at = this.#copier.copy(bytes, at, source, start, end)
+    this.#note(attributes)
+    return this.#recordCount++
+  }
+
+  /** Appends a packed record. `delta` as in `append`. */
+  appendPacked(topic: number, fields: PackedFields, payload: Buffer, delta = this.#recordCount): void {
+    const length = packedRecordBytes(payload)
+    writePackedRecord(this.#room(length), this.#at, { topic, delta }, fields, payload)
+    this.#at += length
+    this.#note(PACKED_ATTRIBUTES)
+    this.#recordCount += fields.count
+  }
+
+  #note(attributes: number): void {
+    this.#attributes |= attributes
+    const qos = attributes & ATTRIBUTE.qosMask
+    if (qos > this.#qosMax) this.#qosMax = qos
+  }
+
+  /** Highest QoS among the records so far. */
+  get qosMax(): number {
+    return this.#qosMax
+  }
+
+  /** A log in memory keeps no batch that is of QoS 0 alone. This one is kept, if it has any record: somebody will read it from there. */
+  keep(): void {
+    if (this.#qosMax === 0) this.#qosMax = 1
+  }
+
+  /** Copies the current record of `cursor`, a record of `batch`, keeping its distance to `basePosition`. */
+  copy(batch: RecordBatch, cursor: RecordCursor, topic: number, basePosition: number): void {
+    const length = cursor.end - cursor.start
+    const bytes = this.#room(length)
+    batch.bytes.copy(bytes, this.#at, cursor.start, cursor.end)
+    bytes.writeUInt16BE(topic, this.#at + 4)
+    bytes.writeUInt32BE(cursor.position - basePosition, this.#at + 8)
+    this.#at += length
+    this.#note(cursor.attributes)
+    this.#recordCount += cursor.count
+  }
+
+  /** Copies the records `source[start, end)`, which are known to be good. All get the topic, and their distances to the base position grow by `shift`. */
+  copySpan(source: Buffer, start: number, end: number, topic: number, shift: number): void {
+    const bytes = this.#room(end - start)
+    const last = this.#at + end - start
+    source.copy(bytes, this.#at, start, end)
+    for (let at = this.#at; at < last; ) {
+      setUint16(bytes, at + 4, topic)
+      setUint32(bytes, at + 8, getUint32(bytes, at + 8) + shift)
+      this.#note(getUint16(bytes, at + 6))
+      const length = getUint32(bytes, at)
+      assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'records that are copied lie one after the other')
+      this.#recordCount += positionsAt(bytes, at)
+      at += length
+    }
+    this.#at = last
+  }
+
+  /** The batch, sealed with its CRC; the builder is empty again. */
+  build(): RecordBatch {
+    return this.#finish(true).seal()
+  }
+
+  /** The same for a log in memory: without a CRC, until somebody seals it. */
+  buildFleeting(): RecordBatch {
+    return this.#finish(this.#qosMax > 0)
+  }
+
+  #finish(isKept: boolean): RecordBatch {
+    assert(this.#recordCount > 0, 'a batch has at least one record')
+    const recordsEnd = this.#at
+    const topics = this.#topics
+    for (let at = 0; at < topics.length; at++) this.#writeTopic(topics[at] as string)
+    const size = this.#at
+    const isCopied = size + (size >>> 3) < this.#bytes.length
+    // One that is kept does not go into Node's pool: in the tail, for example, it would hold a whole slab, and nobody counts that.
+    const bytes = !isCopied
+      ? this.#bytes.subarray(0, size)
+      : isKept
+        ? ownCopy(this.#bytes, size, ENTRY_ROOM_BYTES)
+        : pooledCopy(this.#bytes, size)
+    const room = !isCopied ? this.#bytes.length - size : isKept ? ENTRY_ROOM_BYTES : 0
+    const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: topics.length, recordCount: this.#recordCount }
+    writeBatchHeader(bytes, content, recordsEnd, this.followsPassed)
+    this.#reset(isCopied)
+    return new RecordBatch(bytes, topics, room, false)
+  }
+
+  #writeTopic(topic: string): void {
+    const isAscii = this.#writeAscii(topic)
+    const size = isAscii ? topic.length : Buffer.byteLength(topic)
+    const bytes = this.#room(2 + size)
+    if (!isAscii) bytes.write(topic, this.#at + 2, 'utf8')
+    setUint16(bytes, this.#at, size)
+    this.#at += 2 + size
+  }
+
+  /** Behind the place of its length. False when it has other characters. */
+  #writeAscii(topic: string): boolean {
+    const bytes = this.#room(2 + topic.length)
+    const start = this.#at + 2
+    let bits = 0
+    for (let at = 0; at < topic.length; at++) {
+      const code = topic.charCodeAt(at)
+      bytes[start + at] = code
+      bits |= code
+    }
+    return bits < 0x80
+  }
+
+  /** Unless they were copied, the bytes now belong to the batch; the next one is expected to be about as large. */
+  #reset(copied: boolean): void {
+    if (!copied || this.#bytes.length > BUFFER_KEPT_BYTES_MAX)
+      this.#bytes = Buffer.allocUnsafeSlow(Math.max(4096, Math.min(this.#at + (this.#at >>> 2), 1 << 20)))
+    this.#at = BATCH_HEADER_BYTES
+    this.#recordCount = 0
+    this.#qosMax = 0
+    this.#attributes = 0
+    this.followsPassed = false
+    this.#topics = []
+    if (this.#topicIndex.size > 0) this.#topicIndex.clear()
+    this.#copier.forget()
+  }
+
+  #room(length: number): Buffer {
+    if (this.#at + length > this.#bytes.length) {
+      const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, this.#at + length + 1024))
+      this.#bytes.copy(larger, 0, 0, this.#at)
+      this.#bytes = larger
+    }
+    return this.#bytes
+  }
+}
+
+export const packedRecordBytes = (payload: Buffer): number => RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES + payload.length
+
+export function writePackedRecord(
+  bytes: Buffer,
+  at: number,
+  { topic, delta }: { readonly topic: number; readonly delta: number },
+  fields: PackedFields,
+  payload: Buffer,
+): void {
+  bytes.writeUInt32BE(packedRecordBytes(payload), at)
+  bytes.writeUInt16BE(topic, at + 4)
+  bytes.writeUInt16BE(PACKED_ATTRIBUTES, at + 6)
+  bytes.writeUInt32BE(delta, at + 8)
+  writeUint64(bytes, PUBLISHER_NONE, at + 12)
+  writePackedFields(bytes, at + RECORD_HEADER_BYTES, fields)
+  payload.copy(bytes, at + RECORD_HEADER_BYTES + PACKED_FIELDS_BYTES)
+}
+
+function pooledCopy(bytes: Buffer, size: number): Buffer {
+  const copy = Buffer.allocUnsafe(size)
+  copyBytes(copy, 0, bytes, 0, size)
+  return copy
+}
