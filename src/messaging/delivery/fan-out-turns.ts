@@ -28,9 +28,11 @@ interface Place {
   position: Position
 }
 
-/** A turn is as long as the others have just taken, within these bounds. It is short while they do little, because a CONNECT needs about ten turns of the loop. */
-const TURN_MS = { min: 1, max: 5 } as const
-/** Subscribers that stand at the same place are served together: a record is read once for all of them, and their output is written together. */
+/** A turn is as long as the others take on average, within these bounds. It is short while they do little, because a CONNECT needs about ten turns of the loop. */
+const TURN_MS = { min: 0.5, max: 5 } as const
+/** That average is over about so many turns. By the last one alone, whoever has just lost time to a collection or to another thread would lose as much again. */
+const TURNS_AVERAGED = 32
+/** Subscribers that stand at the same place are served together, as many as fit into a turn: a record is read once for all of them. */
 const SERVED_TOGETHER = 8
 /** They get so much, and the rest of a batch, before it is the turn of the next ones: enough for writes that are worth their system call. */
 const RECORDS_EACH = 512
@@ -56,6 +58,10 @@ export class FanOutTurns {
   readonly #feederCursor = new RecordCursor()
   #scheduled = false
   #waitsSinceMs = 0
+  /** Between two turns, on average. */
+  #othersMs = 0
+  /** What one subscriber took when some were served last. At first the code is not compiled, and one may fill a turn. */
+  #eachMs: number = TURN_MS.max
 
   constructor(clock: Clock, widthMax: () => number, flush: () => void, waitingBytesMax = WAITING_BYTES_MAX) {
     this.#clock = clock
@@ -149,18 +155,23 @@ export class FanOutTurns {
   }
 
   readonly #turn = (): void => {
-    const nowMs = this.#clock.monotonic()
-    const untilMs = nowMs + Math.min(Math.max(nowMs - this.#waitsSinceMs, TURN_MS.min), TURN_MS.max)
+    let nowMs = this.#clock.monotonic()
+    this.#othersMs += (Math.min(nowMs - this.#waitsSinceMs, 2 * TURN_MS.max) - this.#othersMs) / TURNS_AVERAGED
+    const turnMs = Math.min(Math.max(this.#othersMs, TURN_MS.min), TURN_MS.max)
+    const untilMs = nowMs + turnMs
     const { widthMax } = this
     for (let left = widthMax; left > 0 && this.#places.size > 0; ) {
-      const { place, subscribers } = this.#first(Math.min(left, SERVED_TOGETHER))
+      const { place, subscribers } = this.#first(Math.min(left, SERVED_TOGETHER, Math.ceil(turnMs / this.#eachMs)))
       const hasAll = this.#serve(subscribers, place)
       // One that left while it was served is not there any more.
       for (const subscriber of subscribers) if (this.#places.delete(subscriber) && !hasAll) this.#places.set(subscriber, place)
       // Writing takes longer than delivering: it is part of the turn.
       this.#flush()
       left -= subscribers.length
-      if (this.#clock.monotonic() >= untilMs) break
+      const beganMs = nowMs
+      nowMs = this.#clock.monotonic()
+      this.#eachMs = (nowMs - beganMs) / subscribers.length
+      if (nowMs >= untilMs) break
     }
     this.#scheduled = this.#places.size > 0
     if (this.#scheduled) this.#awaitTurn()

@@ -102,6 +102,42 @@ test('a burst to many subscribers leaves the loop after a few of them, and each 
   for (const { heard } of listeners) assert.deepEqual(heard, ['a', 'b', 'c'])
 })
 
+/** A crowd in which each delivery takes `eachMs`. `turn` lets others take `othersMs`, and tells how many subscribers the next turn serves. */
+function setUpTimed(eachMs: number) {
+  const clock = new HandClock()
+  const store = new FakeShardStore()
+  const table = new SubscriptionTable()
+  const late = new FanOutTurns(
+    clock,
+    () => 256,
+    () => undefined,
+  )
+  store.attach(new Delivery(table, late, clock))
+  const deliver = (): void => clock.pass(eachMs)
+  for (let uid = 1; uid <= 5000; uid++)
+    table.add({ uid, deliver }, { filter: 'crowd', qos: 0, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
+  store.store(PASSING, batchOf('crowd', ['a'], 0))
+  return (othersMs: number): number => {
+    const before = late.size
+    clock.pass(othersMs)
+    clock.endTurn()
+    return before - late.size
+  }
+}
+
+test('subscribers that take long are not served together: a turn ends after one of them', () => {
+  const turn = setUpTimed(2)
+  assert.deepEqual([turn(0), turn(0), turn(0)], [1, 1, 1])
+})
+
+test('one long pause of the loop does not lengthen the next turn, but steady work of others does', () => {
+  const turn = setUpTimed(0.25)
+  turn(0)
+  assert.deepEqual([turn(0), turn(40)], [2, 2])
+  const served = Array.from({ length: 150 }, () => turn(4))
+  assert.equal(served.at(-1), 16)
+})
+
 test('a burst that is too long for one go reaches every subscriber once and in order, however they were served together', () => {
   const { store, listeners, endTurns } = setUp()
   const burst = Array.from({ length: 3900 }, (_, at) => String(at))
