@@ -2,7 +2,7 @@
 // What is checked of a store before it is used: that its files are there, that it is of this format, and that no write in it is gone.
 //
 // Below the reserved prefix are owners' keys. Under it: `format`, u32, written by the first write of a store and never changed, and the chain. Both carry
-// the checksum of all values. A change of any of this takes another number, and reads the mark as it is here.
+// the checksum of all values, as does `border`, which is never read and may be missing. A change of any of this takes another number, and reads the mark as it is here.
 import { readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
 import type level from 'level-rocksdb'

@@ -19,6 +19,11 @@ export const RESERVED_PREFIX = Buffer.from('ffffffff', 'hex')
 const CHAIN_PREFIX = Buffer.concat([RESERVED_PREFIX, Buffer.from('chain/')])
 const NUMBER_BYTES = 8
 export const CHAIN_RANGE = { gte: chainKey(0), lt: Buffer.concat([RESERVED_PREFIX, Buffer.from('chain0')]) } as const
+/**
+ * Stands between owners' keys and the chain. The binding gives RocksDB no upper bound, so a scan ends only at a key that exists: without this one, a scan
+ * behind the last owner's key would step over the deleted link of every recent write.
+ */
+const BORDER_KEY = Buffer.concat([RESERVED_PREFIX, Buffer.from('border')])
 
 /** A write takes no more batches when it has reached this size: it bounds what one write adds to the latency of the next. */
 const WRITE_BYTES_MAX = 1024 * 1024
@@ -42,6 +47,8 @@ export class RocksdbWriter {
   #isWriting = false
   #chainNumber: number
   #chainKey: Buffer
+  /** It is put by the first write after each start: stores of earlier versions have none. */
+  #hasBorder = false
   /** Of the first write that failed: whether it is in the log is unknown, so nothing may be put after it (R48). */
   #failure: PlatformError | undefined
   /** Where the values of a batch are sealed that is written at once: the binding has copied them when the call returns. */
@@ -93,6 +100,8 @@ export class RocksdbWriter {
     this.#chainNumber++
     this.#chainKey = chainKey(this.#chainNumber)
     operations.push(linkOperation(this.#chainKey), { type: 'del', key: previous, value: undefined })
+    if (!this.#hasBorder) operations.push(linkOperation(BORDER_KEY))
+    this.#hasBorder = true
     this.#isWriting = true
     const slot = this.#guard.begin()
     this.#handle._batch(operations, { sync: batches.some(({ sync }) => sync) }, (error) => {

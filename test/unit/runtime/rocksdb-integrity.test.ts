@@ -13,7 +13,7 @@ import type { Kv } from '#base/port/kv'
 import { RocksdbKv } from '#runtime'
 import { StoreGuard } from '../../../src/runtime/rocksdb/rocksdb-guard.ts'
 import { sealValue, unsealValue } from '../../../src/runtime/rocksdb/rocksdb-value.ts'
-import { CHAIN_RANGE, RocksdbWriter } from '../../../src/runtime/rocksdb/rocksdb-writer.ts'
+import { CHAIN_RANGE, RESERVED_PREFIX, RocksdbWriter } from '../../../src/runtime/rocksdb/rocksdb-writer.ts'
 
 const LAZY = { sync: false }
 const key = (text: string): Buffer => Buffer.from(text, 'latin1')
@@ -151,6 +151,13 @@ async function chainNumber(kv: Kv): Promise<number> {
   const [link] = await kv.scan(CHAIN_RANGE)
   return Number(link?.key.readBigUInt64BE(link.key.length - 8))
 }
+
+it('a key stands before the chain, at which scans of the last keys of owners end', async (context) => {
+  const kv = await open(await scratch(context))
+  await kv.write([put('k', 'x')], LAZY)
+  assert.equal((await kv.scan({ gte: RESERVED_PREFIX, lt: CHAIN_RANGE.gte })).length, 1)
+  await kv.close()
+})
 
 describe('R48 a write that fails', () => {
   it('takes all with it that were given after it: nothing is stored behind a gap', async () => {
