@@ -8,6 +8,7 @@ import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
 import { WebSocketFront } from '../web-socket/web-socket-front.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
+import { dropLeftovers } from './handshake-leftovers.ts'
 import { HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
 import { SocketChannel } from './socket-channel.ts'
 import type { SocketCount } from './socket-count.ts'
@@ -36,7 +37,7 @@ export class NodeListener implements Listener {
     this.#tls =
       'tls' in options ? new TlsFront({ ...options, protocol: options.transport === 'tls' ? 'mqtt' : 'http/1.1' }, logger) : undefined
     this.#webSocket = 'webSocket' in options ? new WebSocketFront(options, logger) : undefined
-    this.#server = this.#tls?.server ?? createServer({ noDelay: true, highWaterMark: HIGH_WATER_BYTES, allowHalfOpen: true })
+    this.#server = createServer({ noDelay: true, highWaterMark: HIGH_WATER_BYTES, allowHalfOpen: true })
     if (options.connectionsMax !== undefined) this.#server.maxConnections = options.connectionsMax + HANDSHAKES_MAX
     this.#address = joinAddress(options.host, options.port)
   }
@@ -55,7 +56,7 @@ export class NodeListener implements Listener {
   take(socket: Socket): void {
     socket.allowHalfOpen = true
     socket.setNoDelay(true)
-    if (this.#tls === undefined) lowerHighWater(socket)
+    lowerHighWater(socket)
     this.#server.emit('connection', socket)
   }
 
@@ -73,16 +74,16 @@ export class NodeListener implements Listener {
   /** Serves what `take` brings, and binds no port. */
   serve(accept: (channel: Channel) => ChannelHandler): void {
     const tls = this.#tls
-    if (tls === undefined) {
-      this.#server.on('connection', (socket: Socket) => {
-        if (this.#admit(socket)) this.#open(socket, undefined, accept)
-      })
-      return
-    }
-    tls.server.on('connection', (socket: Socket) => this.#admit(socket))
-    tls.server.on('secureConnection', (socket: TLSSocket) => {
+    this.#server.on('connection', (socket: Socket) => {
+      if (!this.#admit(socket)) return
+      if (tls === undefined) this.#open(socket, undefined, accept)
+      else tls.take(socket)
+    })
+    tls?.server.on('secureConnection', (socket: TLSSocket) => {
       const admission = tls.admit(socket)
-      if (admission.kind === 'admitted') this.#open(socket, admission.certificate, accept)
+      if (admission.kind === 'refused') return
+      this.#open(socket, admission.certificate, accept)
+      dropLeftovers(socket)
     })
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The TLS side of a listener: handshakes, choice of the certificate, and who may come in.
+import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate, TlsMaterial, VerifyClient } from '#base/port/network'
@@ -24,7 +25,7 @@ const REFUSED: Admission = Object.freeze({ kind: 'refused' })
 const UNKNOWN: Admission = Object.freeze({ kind: 'admitted', certificate: undefined })
 
 export class TlsFront {
-  /** Tells 'secureConnection' of each socket whose handshake is done. */
+  /** Never listens. Tells 'secureConnection' of each socket whose handshake is done. */
   readonly server: Server
   readonly #verifyClient: VerifyClient
   readonly #complaint: Complaint
@@ -37,15 +38,32 @@ export class TlsFront {
     this.#identities = prepareIdentities(tls)
     this.server = createServer({
       ...this.#identities.options,
-      noDelay: true,
-      allowHalfOpen: true,
       handshakeTimeout: HANDSHAKE_MS_MAX,
-      ALPNProtocols: [protocol],
+      // A list of protocols would be copied for each connection, and kept with it.
+      ALPNCallback: ({ protocols }) => (protocols.includes(protocol) ? protocol : undefined),
       requestCert: verifyClient !== 'none',
       rejectUnauthorized: verifyClient === 'required',
       SNICallback: (host, done) => done(null, contextFor(this.#identities, host)),
     })
     this.server.on('tlsClientError', (error, socket) => this.#fail(socket, String(socket.authorizationError ?? error.message)))
+  }
+
+  /**
+   * Begins the handshake of a plain socket when its first bytes are there. Node keeps the buffer into which it first read a TLS connection for as long as that
+   * lasts: 64 KiB when it reads the socket itself, 1 KiB when it is given bytes that were read before (D-154).
+   */
+  take(socket: Socket): void {
+    const failed = (error: Error): void => this.#fail(socket, error.message)
+    const timer = setTimeout(() => this.#fail(socket, 'TLS handshake timeout'), HANDSHAKE_MS_MAX)
+    const stopTimer = (): void => clearTimeout(timer)
+    socket.on('error', failed).on('close', stopTimer)
+    socket.once('readable', () => {
+      stopTimer()
+      if (socket.destroyed) return
+      if (socket.readableLength === 0) return this.#fail(socket, 'socket hang up')
+      socket.off('error', failed).off('close', stopTimer)
+      this.server.emit('connection', socket)
+    })
   }
 
   /** Throws configInvalid, and nothing changes. Tickets of earlier sessions are worth nothing from here on, so that everybody is verified anew. */
@@ -65,7 +83,7 @@ export class TlsFront {
     return REFUSED
   }
 
-  #fail(socket: TLSSocket, error: string): void {
+  #fail(socket: Socket, error: string): void {
     this.#complaint.say({ remote: remoteOf(socket), error })
     socket.destroy()
   }

@@ -3,11 +3,16 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { type AddressInfo, connect as connectPlain, createServer, type Socket } from 'node:net'
 import { describe, it, type TestContext } from 'node:test'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Logger } from '#base/port/logger'
 import type { ListenOptions, VerifyClient } from '#base/port/network'
+import { dropLeftovers } from '../../../../src/runtime/socket/handshake-leftovers.ts'
+import { HANDSHAKE_MS_MAX } from '../../../../src/runtime/socket/socket.ts'
+import { TlsFront } from '../../../../src/runtime/socket/tls-front.ts'
 import { readPair, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { authority, Bench, pem, pemPair } from '../channel-bench.ts'
 
@@ -194,5 +199,58 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     await bench.barrier()
     assert.equal(bench.unclaimed, 0)
     assert.match(lines.join('\n'), /^info a TLS handshake failed \{"remote":"127\.0\.0\.1:\d+","error":"[^"]*wrong version number/)
+  })
+
+  /** A front without a listener, and a client of it that has not said anything. */
+  const meet = async (context: TestContext) => {
+    const errors: unknown[] = []
+    const logger: Logger = { log: (_level, _message, fields) => void errors.push(fields?.['error']), scope: () => logger }
+    const tls = { pair: pemPair(own.issue('server')), others: [], ca: undefined }
+    const front = new TlsFront({ tls, verifyClient: 'none', protocol: 'mqtt' }, logger)
+    const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const client = connectPlain((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined)
+    const [accepted] = (await once(server, 'connection')) as [Socket]
+    server.close()
+    context.after(() => client.destroy())
+    const secure = (): TLSSocket => connect({ socket: client, servername: 'localhost', ca: readFileSync(own.cert) })
+    return { front, client, accepted, errors, secure }
+  }
+
+  it('D-154 the handshake begins with bytes that were read before, and leaves nothing that Node would keep', async (context) => {
+    const { front, accepted, secure } = await meet(context)
+    const readBefore: number[] = []
+    front.server.prependListener('connection', (socket: Socket) => readBefore.push(socket.readableLength))
+    front.take(accepted)
+    const client = secure()
+    const [socket] = (await once(front.server, 'secureConnection')) as [TLSSocket]
+    assert.ok(readBefore.length === 1 && readBefore[0] !== 0)
+    const heard = once(socket, 'data')
+    dropLeftovers(socket)
+    assert.equal(accepted.listenerCount('connect'), 0)
+    const fields = Object.getOwnPropertySymbols(socket).map((field) => Reflect.get(socket, field) as object | undefined)
+    assert.ok(!fields.some((value) => value?.constructor?.name === 'Timeout'))
+    client.write('still heard')
+    assert.equal(String(await heard), 'still heard')
+    socket.destroy()
+  })
+
+  it('whoever leaves without a word is closed', async (context) => {
+    const { front, client, accepted, errors } = await meet(context)
+    front.take(accepted)
+    client.end()
+    await once(accepted, 'close')
+    assert.deepEqual(errors, ['socket hang up'])
+  })
+
+  it('whoever says nothing is closed when its time is over', async (context) => {
+    const { front, accepted, errors } = await meet(context)
+    context.mock.timers.enable({ apis: ['setTimeout'] })
+    front.take(accepted)
+    context.mock.timers.tick(HANDSHAKE_MS_MAX - 1)
+    assert.equal(accepted.destroyed, false)
+    context.mock.timers.tick(1)
+    await once(accepted, 'close')
+    assert.deepEqual(errors, ['TLS handshake timeout'])
   })
 })
