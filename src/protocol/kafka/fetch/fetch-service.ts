@@ -31,6 +31,11 @@ export interface FetchParts extends ReadParts {
 const WAIT_MS_MAX = 60_000
 /** kafkajs sends no heartbeat, and neither joins nor leaves, while a fetch waits. So its default is answered after the default of other clients (D-883). */
 const KAFKAJS_WAIT_MS = { asked: 5_000, given: 500 } as const
+/**
+ * Java's consumer ends with a fetch without partitions, and `close()` waits for the answer. Other fetches without partitions wait as long as they ask:
+ * a client that has nothing to read would else ask again without a pause.
+ */
+const FAREWELL = { sessionEpoch: -1, fromVersion: 13 } as const
 /** Of the responses that are being gathered, together. Those that are ready are bounded by the connections. */
 const HELD_BYTES_MAX = 128 * 1024 * 1024
 /** A response has at most so many bytes of records, and a quarter of what may still be held; the minimum, or one batch, it may always have. */
@@ -203,7 +208,8 @@ export class FetchService {
   }
 }
 
-function waitMsOf({ waitMsMax, bytesMin }: Request, { version }: Call): number {
+function waitMsOf({ waitMsMax, bytesMin, topics, sessionEpoch }: Request, { version }: Call): number {
+  if (topics.length === 0 && sessionEpoch === FAREWELL.sessionEpoch && version >= FAREWELL.fromVersion) return 0
   const isDefaultOfKafkajs = version === KAFKAJS_VERSION && waitMsMax === KAFKAJS_WAIT_MS.asked && bytesMin === 1
   return isDefaultOfKafkajs ? KAFKAJS_WAIT_MS.given : Math.min(waitMsMax, WAIT_MS_MAX)
 }

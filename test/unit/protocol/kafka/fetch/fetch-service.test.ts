@@ -43,12 +43,18 @@ function rig(filter?: string) {
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
   const begin = (
     offsets: readonly number[],
-    { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12, waitMsMax = WAIT_MS } = {},
+    { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12, waitMsMax = WAIT_MS, sessionEpoch = -1 } = {},
   ) => {
     const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
     const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
-    const plain = { replica: -1, isolation: 0, session: 0, sessionEpoch: -1, forgotten: [], rack: '' }
-    const request = { ...plain, waitMsMax, bytesMin, bytesMax, topics: [{ name: 'orders', id: NO_UUID, partitions }] }
+    const plain = { replica: -1, isolation: 0, session: 0, sessionEpoch, forgotten: [], rack: '' }
+    const request = {
+      ...plain,
+      waitMsMax,
+      bytesMin,
+      bytesMax,
+      topics: offsets.length === 0 ? [] : [{ name: 'orders', id: NO_UUID, partitions }],
+    }
     const answer = service.answer(request, caller.call(version)).then(({ topics }) => topics[0]?.partitions ?? [])
     return async () => {
       await settled(clock)
@@ -117,6 +123,17 @@ test('a fetch with the defaults of kafkajs waits half a second, and any other as
   await settled(clock)
   clock.pass(500)
   assert.deepEqual((await Promise.all(results.map((result) => result()))).map(offsetsOf), [[[]], undefined, undefined, undefined])
+})
+
+test('the fetch with which a Java consumer closes is answered at once, and others without partitions wait', async () => {
+  const { begin } = rig()
+  const results = [
+    begin([], { version: 15 }),
+    begin([0], { version: 15 }),
+    begin([], { version: 15, sessionEpoch: 0 }),
+    begin([], { version: 11 }),
+  ]
+  assert.deepEqual(await Promise.all(results.map((result) => result())), [[], undefined, undefined, undefined])
 })
 
 test('a fetch waits until it has min_bytes, also from partitions that have no log yet', async () => {
