@@ -7,7 +7,10 @@ import { ERROR_CODES, type ErrorCode } from './error-code.ts'
 export const joinAddress = (host: string, port: number): string => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`)
 
 /** The host of a joined address: '192.0.2.1', or '::1'. Of what is none, ''. */
-export const hostOf = (address: string): string => address.slice(0, Math.max(address.lastIndexOf(':'), 0)).replace(/^\[(.*)\]$/, '$1')
+export function hostOf(address: string): string {
+  const host = address.slice(0, Math.max(address.lastIndexOf(':'), 0))
+  return host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
+}
 
 const NODE_ADDRESS = /^([\w.-]{1,253}|\[[\da-fA-F:.]+\]):([1-9]\d{0,4})$/
 

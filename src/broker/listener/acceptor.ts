@@ -35,7 +35,9 @@ const REFUSALS = Object.freeze({
 /** A connection that would have to wait for longer is turned away: its client has lost patience by then, or will soon. */
 const WAIT_MS_MAX = 5_000
 /** Connections that wait go on together, up to this much later than the rate allows: then their sessions are opened by one read, one write and one fsync. */
-const GROUP_MS = 25
+const GROUP_MS = 50
+/** For so long after one had to wait, all do: clients that wait for each other leave gaps, after which the rate would let the next ones in one by one. */
+const STORM_MS = 100
 
 export class Acceptor {
   readonly #listeners: ListenerSet
@@ -52,6 +54,7 @@ export class Acceptor {
   /** The newest group of connections that wait, and when it goes on. */
   #group: Channel[] = []
   #groupDueMs = Number.NEGATIVE_INFINITY
+  #stormEndMs = Number.NEGATIVE_INFINITY
 
   /** `accept` makes the handler of a connection; `refused` is told of each one over a limit. The handler says when it is gone: `released`. */
   constructor(
@@ -110,7 +113,9 @@ export class Acceptor {
       this.#rate.take(-1, maxConnectRate)
       return this.#refuse(channel, REFUSALS.rate)
     }
-    if (waitMs > 0) this.#hold(channel, waitMs)
+    const nowMs = this.#clock.monotonic()
+    if (waitMs > 0) this.#stormEndMs = nowMs + waitMs + STORM_MS
+    if (nowMs < this.#stormEndMs) this.#hold(channel, waitMs)
     this.#sources.set(source, fromSource + 1)
     this.#connections++
     this.#counts.set(listener, count + 1)

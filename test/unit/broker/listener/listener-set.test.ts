@@ -250,7 +250,13 @@ describe('acceptor', () => {
       fire()
     }
     // The rate allows one every 10 ms.
-    assert.deepEqual(resumedAtMs, [35, 35, 35, 65, 65, 65, 95])
+    assert.deepEqual(resumedAtMs, [60, 60, 60, 60, 60, 60, 120])
+    // The rate has room again, but the storm may only have a gap.
+    stage.listeners[0]?.accept?.(channel)
+    assert.equal(paused, 8)
+    stage.nowMs = 170
+    stage.listeners[0]?.accept?.(channel)
+    assert.equal(paused, 8)
     await acceptor.stop()
   })
 
