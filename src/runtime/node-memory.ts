@@ -12,6 +12,7 @@ const STATUS_BYTES_MAX = 8192
 const BULK = { bytes: 16 * 1024 * 1024, lastsMs: 2_000 } as const
 /** What the heap and the buffers may grow by between two full collections during bulk traffic, less on a small machine, and the bounds of that as a share of the heap. */
 const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
+const HOLD_MS = 1_000
 
 export class NodeMemory implements Memory {
   readonly machineBytes: number
@@ -66,6 +67,18 @@ export class NodeMemory implements Memory {
     } catch {
       return this.#lastResidentBytes
     }
+  }
+}
+
+/** V8 doubles its young generation when much of it survives, to give objects more time to die. Those of clients that connect are not going to (D-155). */
+export class YoungGeneration {
+  #holdEnd: NodeJS.Timeout | undefined
+
+  /** Keeps it at its size for a while. */
+  hold(): void {
+    setFlagsFromString('--semi-space-growth-factor=1')
+    clearTimeout(this.#holdEnd)
+    this.#holdEnd = setTimeout(() => setFlagsFromString('--semi-space-growth-factor=2'), HOLD_MS).unref()
   }
 }
 
