@@ -100,7 +100,19 @@ export class KafkaRecordCursor {
     span.end = this.#at
   }
 
+  /** Nearly all have one or two bytes, which need no floating point. */
   #varint(): number {
+    const at = this.#at
+    if (at + 2 > this.end) return this.#longVarint()
+    const first = this.bytes[at] as number
+    const second = first < 0x80 ? 0 : (this.bytes[at + 1] as number)
+    if (second >= 0x80) return this.#longVarint()
+    this.#at = at + 1 + (first >>> 7)
+    const zigzag = (first & 0x7f) | (second << 7)
+    return (zigzag >>> 1) ^ -(zigzag & 1)
+  }
+
+  #longVarint(): number {
     const { bytes } = this
     const limit = Math.min(this.end, this.#at + VARINT_BYTES_MAX)
     const isNegative = this.#at < limit && ((bytes[this.#at] as number) & 1) === 1
