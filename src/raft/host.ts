@@ -87,7 +87,7 @@ const DEFAULT_LIMITS: RaftHostLimits = Object.freeze({
   writeBytesMax: 16 * MEBIBYTE,
   applyBytesMax: 4 * MEBIBYTE,
   walBytesMax: 512 * MEBIBYTE,
-  memoryLogBytesMax: 16 * MEBIBYTE,
+  memoryLogBytesMax: 4 * MEBIBYTE,
   messageBytesMax: MEBIBYTE,
   inflightMessagesMax: 64,
   inflightBytesMax: 16 * MEBIBYTE,

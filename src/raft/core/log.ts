@@ -48,6 +48,7 @@ export class RaftLog {
   #uncommittedBytes = 0
   #trailingBytes = 0
   #trailingBytesMax = 0
+  #trailingFrom: LogIndex = 0
 
   constructor(options: RaftLogOptions) {
     const { start, lastIndex, commit, applied } = options
@@ -240,9 +241,10 @@ export class RaftLog {
     if (this.#installing === start) this.#installing = undefined
   }
 
-  /** How much to keep in memory of what is durable and applied, for followers that are a little behind. */
-  keepTrailing(bytesMax: number): void {
+  /** How much to keep in memory of what is durable and applied, for followers that are a little behind: nothing before the index `from`. */
+  keepTrailing(bytesMax: number, from: LogIndex = 0): void {
     this.#trailingBytesMax = bytesMax
+    this.#trailingFrom = from
     this.#trim()
   }
 
@@ -305,6 +307,8 @@ export class RaftLog {
   }
 
   #trim(): void {
-    while (this.#trailingBytes > this.#trailingBytesMax) this.#trailingBytes -= entryCostBytes(this.#window.shift().data)
+    const window = this.#window
+    while (this.#trailingBytes > (window.first < this.#trailingFrom ? 0 : this.#trailingBytesMax))
+      this.#trailingBytes -= entryCostBytes(window.shift().data)
   }
 }

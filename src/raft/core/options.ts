@@ -11,7 +11,7 @@ export interface RaftLimits extends ReplicationLimits {
   readonly uncommittedBytesMax: number
   /** In memory because not yet durable or not yet applied: a state machine that is slow holds back its proposers (M8). */
   readonly windowBytesMax: number
-  /** Durable and applied, and kept in memory for followers that are a little behind (R42). Nothing is kept while there are none. */
+  /** Durable and applied, and kept in memory by a leader for followers that have not acknowledged it (R42). */
   readonly trailingBytes: number
   /** Reads waiting for their index. */
   readonly readsMax: number

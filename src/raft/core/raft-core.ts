@@ -86,7 +86,6 @@ export class RaftCore {
     this.#follower = new Follower({ node, log, membership, outbox, answer })
     this.#leadership = new Leadership({ node, log, election, membership, replication, outbox, timing })
     this.#persisted = new Persisted(hardState, start)
-    this.#keepTrailing()
   }
 
   get role(): Role {
@@ -156,6 +155,7 @@ export class RaftCore {
 
   /** Time has passed. */
   tick(): void {
+    this.#keepTrailing()
     if (this.role !== 'leader') this.#candidacy.tick()
     else if (!this.#leadership.tick()) this.#resign()
   }
@@ -202,7 +202,6 @@ export class RaftCore {
       case 'snapshotOffer':
         this.#election.acceptLeader(message.from)
         this.#follower.onSnapshotOffer(message)
-        this.#keepTrailing()
         return
       case 'appendResponse':
         if (this.role === 'leader') this.#leadership.onAppendResponse(message)
@@ -242,7 +241,6 @@ export class RaftCore {
   applyConf(entry: Entry): ConfState {
     this.#membership.apply(entry)
     this.#persisted.changedMembership(entry.index)
-    this.#keepTrailing()
     if (this.role === 'leader' && !this.#leadership.membersChanged()) this.#resign()
     return this.conf
   }
@@ -368,6 +366,7 @@ export class RaftCore {
 
   appliedTo(index: LogIndex): void {
     assert(!this.#membership.hasUnapplied(index), 'a change of the membership takes effect before it counts as applied')
+    this.#keepTrailing()
     this.#log.appliedTo(index)
     if (this.role === 'leader') this.#leadership.leaveJoint()
   }
@@ -439,7 +438,8 @@ export class RaftCore {
     this.#election.stepDown()
   }
 
+  /** Entries that are kept for nobody would outlive young garbage, and have V8 collect the whole heap (D-203). */
   #keepTrailing(): void {
-    this.#log.keepTrailing(this.#membership.isAlone ? 0 : this.#limits.trailingBytes)
+    this.#log.keepTrailing(this.#limits.trailingBytes, this.#replication.firstLacked)
   }
 }

@@ -58,6 +58,13 @@ export class Replication {
     return this.#absent
   }
 
+  /** The first entry that some other member has not acknowledged; Infinity when there is no such member, or this replica does not lead. */
+  get firstLacked(): LogIndex {
+    let first = Number.POSITIVE_INFINITY
+    for (const [node, { match }] of this.#progress) if (node !== this.#options.node) first = Math.min(first, match + 1)
+    return first
+  }
+
   progress(node: NodeId): Progress | undefined {
     return this.#progress.get(node)
   }

@@ -39,6 +39,22 @@ test('a new term of leadership knows nothing of what was acknowledged in the one
   assert.equal(log.commit, 0)
 })
 
+test('D-203: what is applied stays in memory until the last member has acknowledged it', () => {
+  const { log, replication } = lead()
+  const heldFrom = (): number => {
+    log.keepTrailing(1000, replication.firstLacked)
+    return log.heldFrom
+  }
+  assert.equal(heldFrom(), 3)
+  log.handOut()
+  log.stableTo(3, 4)
+  for (const node of [1, 2]) replication.acknowledge(node, 3)
+  log.appliedTo(3)
+  assert.equal(heldFrom(), 3)
+  replication.acknowledge(3, 3)
+  assert.equal(heldFrom(), 4)
+})
+
 test('who is no member acknowledges nothing', () => {
   const { log, replication } = lead()
   replication.acknowledge(1, 3)
