@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The floor of Node.js: a server that accepts every CONNECT, and hands each chunk with a PUBLISH to the last subscriber unread. No broker on Node.js costs less.
+// A message of QoS 1 whose topic does not begin with the letter m (for memory) is first appended to a file and synced, in the cheapest way: on the loop.
 //
-//   node bare-server.js PORT [CERTIFICATE KEY]
-import { readFileSync } from 'node:fs'
+//   node bare-server.js PORT FILE [CERTIFICATE KEY]
+import { fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { createServer, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 
-const [port, cert, key] = process.argv.slice(2)
+const [port, file = '', cert, key] = process.argv.slice(2)
+const log = openSync(file, 'w')
 const TYPE = { connect: 1, publish: 3, subscribe: 8 } as const
 const CONNACK = Buffer.from([0x20, 2, 0, 0])
 const SUBACK = Buffer.from([0x90, 3, 0, 1, 0])
@@ -19,6 +21,10 @@ function onData(this: Socket, chunk: Buffer): void {
     subscriber = this
     this.write(SUBACK)
   } else if (head >> 4 === TYPE.publish) {
+    if ((head & 6) !== 0 && chunk[4] !== 'm'.charCodeAt(0)) {
+      writeSync(log, chunk)
+      fdatasyncSync(log)
+    }
     subscriber?.write(chunk)
     // Of a packet that is shorter than 128 bytes.
     const packetIdAt = 4 + chunk.readUInt16BE(2)

@@ -123,7 +123,7 @@ export class Contenders {
       return aedes === undefined ? undefined : [process.execPath, '-e', program]
     }
     const bare = fileURLToPath(new URL('bare-server.js', import.meta.url))
-    return [process.execPath, bare, String(port), ...(tls === undefined ? [] : [tls.cert, tls.key])]
+    return [process.execPath, bare, String(port), join(directory, 'messages'), ...(tls === undefined ? [] : [tls.cert, tls.key])]
   }
 
   async #startProgram(name: string, words: readonly string[], port: number): Promise<Contender> {

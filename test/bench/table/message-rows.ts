@@ -118,7 +118,7 @@ const QOS = [0, 1] as const
 export const SCATTERED_ROWS: readonly Row[] = [
   trafficRow('lone message, QoS 0', pairs(1, 0, { rate: 500 }), loneFigures, ['bare Node.js']),
   trafficRow('lone message, QoS 1 in memory', pairs(1, 1, { rate: 500, root: MEMORY_ROOT }), loneFigures, ['bare Node.js']),
-  trafficRow('lone message, QoS 1 durable', pairs(1, 1, { rate: 500 }), loneFigures),
+  trafficRow('lone message, QoS 1 durable', pairs(1, 1, { rate: 500 }), loneFigures, ['bare Node.js']),
   ...QOS.flatMap((qos) => [
     trafficRow(`scattered, 20 pairs at 500 a second, QoS ${qos}`, pairs(20, qos, { rate: 500 }), scatteredFigures),
     trafficRow(`scattered, 200 pairs at 50 a second, QoS ${qos}`, pairs(200, qos, { rate: 50 }), scatteredFigures),
