@@ -102,7 +102,8 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     const outcome = await node.start([logComponent(early), storeComponent(ports), ...parts])
     if (outcome === 'stopped') return
     reloader.open()
-    compileEarly()
+    // In a cluster the compilers would hold up acknowledgements whenever a node joins.
+    if (worker !== undefined || loaded.config.metaAddrs.length === 0) compileEarly()
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
   } catch (error) {
