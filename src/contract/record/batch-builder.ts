@@ -56,17 +56,17 @@ export class RecordBatchBuilder {
   /** Index of a topic in the batch being built; -1 when no further topic fits. */
   topic(name: string): number {
     if (this.#lastTopic < this.#topics.length && this.#topics[this.#lastTopic] === name) return this.#lastTopic
-    if (this.#topics.length === 0) {
-      this.#topics = [name]
-      this.#lastTopic = 0
-    } else if (this.#topics[0] === name) this.#lastTopic = 0
-    else {
-      const known = this.#topicIndex.get(name)
-      if (known === undefined && this.#topics.length === BATCH_TOPICS_MAX) return -1
-      this.#lastTopic = known ?? this.#topics.push(name) - 1
-      if (known === undefined) this.#topicIndex.set(name, this.#lastTopic)
+    const count = this.#topics.length
+    const known = count > 0 && this.#topics[0] === name ? 0 : this.#topicIndex.get(name)
+    if (known !== undefined) {
+      this.#lastTopic = known
+      return known
     }
-    return this.#lastTopic
+    if (count === BATCH_TOPICS_MAX) return -1
+    if (count > 0) this.#topicIndex.set(name, count)
+    this.#topics.push(name)
+    this.#lastTopic = count
+    return count
   }
 
   /**
@@ -176,13 +176,16 @@ export class RecordBatchBuilder {
     for (let at = 0; at < topics.length; at++) this.#writeTopic(topics[at] as string)
     const size = this.#at
     const isCopied = size + (size >>> 3) < this.#bytes.length
-    // One that is kept does not go into Node's pool: in the tail, for example, it would hold a whole slab, and nobody counts that.
-    const bytes = !isCopied
-      ? this.#bytes.subarray(0, size)
-      : isKept
-        ? ownCopy(this.#bytes, size, ENTRY_ROOM_BYTES)
-        : pooledCopy(this.#bytes, size)
-    const room = !isCopied ? this.#bytes.length - size : isKept ? ENTRY_ROOM_BYTES : 0
+    let bytes: Buffer
+    let room = 0
+    if (!isCopied) {
+      bytes = this.#bytes.subarray(0, size)
+      room = this.#bytes.length - size
+    } else if (isKept) {
+      // Not into Node's pool: in the tail, for example, it would hold a whole slab, and nobody counts that.
+      room = ENTRY_ROOM_BYTES
+      bytes = ownCopy(this.#bytes, size, room)
+    } else bytes = pooledCopy(this.#bytes, size)
     const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: topics.length, recordCount: this.#recordCount }
     writeBatchHeader(bytes, content, recordsEnd, this.followsPassed)
     this.#reset(isCopied)
