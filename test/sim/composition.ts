@@ -5,7 +5,7 @@ import type { Config } from '#base/config/schema'
 import { fitToDisk } from '#base/disk-limits'
 import { composeNode } from '../../roles/compose/node.ts'
 import { type ComposeConfigured, MQTT_PORT } from './simulation.ts'
-import { SimFailure } from './world.ts'
+import { SimFailure } from './world/world.ts'
 
 /** Larger than any run fills. */
 const DISK_BYTES = 1024 ** 4

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one seed runs: everything that may vary is drawn (swarm testing, T7). About a quarter of the seeds have no faults at all; in the others each
 // kind of fault is there or not, at a drawn rate.
-import type { NetworkConditions } from './network.ts'
+
 import type { NodeConditions } from './node.ts'
-import type { FaultRates } from './probe.ts'
-import type { SimRandom } from './random.ts'
+import type { NetworkConditions } from './port/network.ts'
+import type { FaultRates } from './port/probe.ts'
+import type { SimRandom } from './world/random.ts'
 
 /** Mean time between two faults of a kind; undefined for never. */
 export interface FaultPeriods {

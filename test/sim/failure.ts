@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a failed run is called, and how it is told so that it can be repeated; the same for every kind of simulation.
 import { inspect } from 'node:util'
-import type { World } from './world.ts'
+import type { World } from './world/world.ts'
 
 /** A run that can be looked at afterwards. */
 export interface TellingRun {

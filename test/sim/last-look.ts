@@ -2,10 +2,10 @@
 // The end of a run with MQTT clients: once all is healed, all that is owed must arrive, and what is kept must be what was published.
 import { must } from '#base/assert'
 import type { DeliveryOracle } from './checker/delivery-oracle.ts'
-import { HistoryReader } from './history-reader.ts'
-import type { SimNetwork } from './network.ts'
-import { RetainedReader } from './retained-reader.ts'
-import { SimFailure, type World } from './world.ts'
+import { HistoryReader } from './client/history-reader.ts'
+import { RetainedReader } from './client/retained-reader.ts'
+import type { SimNetwork } from './port/network.ts'
+import { SimFailure, type World } from './world/world.ts'
 
 /** Virtual time that a healed node and its clients may go without coming closer to having kept every promise. */
 const STANDSTILL_MS_MAX = 120_000

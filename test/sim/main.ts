@@ -12,7 +12,7 @@ import { runEngines } from './engine/engine-main.ts'
 import { explain, kindOf, messageOf } from './failure.ts'
 import { huntMutants } from './mutants/mutant-hunt.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
-import { composeReference } from './reference-broker.ts'
+import { composeReference } from './reference/reference-broker.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
 
 const TAIL_LINES_DEFAULT = 60

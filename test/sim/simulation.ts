@@ -3,13 +3,13 @@
 import { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { drawConfiguration, type SimConfiguration } from './configuration.ts'
 import { LastLook } from './last-look.ts'
-import { LogCollector } from './logger.ts'
-import { SimNetwork } from './network.ts'
 import { type Compose, SimNode } from './node.ts'
-import { SimProbe } from './probe.ts'
+import { LogCollector } from './port/logger.ts'
+import { SimNetwork } from './port/network.ts'
+import { SimProbe } from './port/probe.ts'
 import { Crowd } from './workload/crowd.ts'
 import { FaultSchedule } from './workload/fault-schedule.ts'
-import { SimFailure, World } from './world.ts'
+import { SimFailure, World } from './world/world.ts'
 
 export const MQTT_PORT = 1883
 

@@ -52,7 +52,7 @@ const burst: Row = {
   name: 'others during a burst to 5,000 subscribers',
   measure: async (contenders) => {
     const node = must(await contenders.start('RobustMQ'), 'RobustMQ is there')
-    const run = await ServerProcess.run(['--port', String(node.port)], fileURLToPath(new URL('../bystanders.js', import.meta.url)))
+    const run = await ServerProcess.run(['--port', String(node.port)], fileURLToPath(new URL('../overload/bystanders.js', import.meta.url)))
     if ((await run.exited) !== 0) throw new Error(run.stderr)
     await node.stop()
     const p99Of = (what: string): number => Number(new RegExp(`^${what} \\S+ / (\\S+)`, 'm').exec(run.stdout)?.[1])

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { IDisconnectPacket, Packet } from 'mqtt-packet'
 import { Bystander } from '../bystander.ts'
-import { MALFORMED_PACKETS } from '../malformed-packets.ts'
 import { metric, residentKiB, untilMetric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { MALFORMED_PACKETS } from './malformed-packets.ts'
 
 const KEEP_ALIVE_TIMEOUT = 0x8d
 const PACKET_TOO_LARGE = 0x95

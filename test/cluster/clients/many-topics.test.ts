@@ -2,8 +2,8 @@
 // The measurements of test/bench at a size that says nothing of speed: what they count must be right.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { measureTopics } from '../../bench/million-topics.ts'
-import { measureMissed } from '../../bench/missed-messages.ts'
+import { measureTopics } from '../../bench/storage/million-topics.ts'
+import { measureMissed } from '../../bench/storage/missed-messages.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
 for (const storage of ['rocksdb', 'segment'] as const) {

@@ -7,6 +7,10 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { IPublishPacket } from 'mqtt-packet'
+import { fetchText } from '../process-figures.ts'
+import { assertDelivery, Publisher, subscribeAndLeave } from '../publisher.ts'
+import { RawClient } from '../raw-client.ts'
+import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import {
   copyData,
   type Damage,
@@ -17,11 +21,7 @@ import {
   logIsMarked,
   SeededRandom,
   sampleDamages,
-} from '../damage.ts'
-import { fetchText } from '../process-figures.ts'
-import { assertDelivery, Publisher, subscribeAndLeave } from '../publisher.ts'
-import { RawClient } from '../raw-client.ts'
-import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+} from './damage.ts'
 
 /** The same damages in every run, half of those that there are: each takes the start of a node. DAMAGE_SEED=n tries others. */
 const SEED = Number(process.env['DAMAGE_SEED'] ?? 1)

@@ -6,9 +6,9 @@ import { mkdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
-import { IMAGE_ENVIRONMENT } from '../image-environment.ts'
-import { NamedHosts } from '../named-hosts.ts'
 import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { IMAGE_ENVIRONMENT } from './image-environment.ts'
+import { NamedHosts } from './named-hosts.ts'
 
 const repositoryFile = (name: string): string => fileURLToPath(new URL(`../../../../${name}`, import.meta.url))
 

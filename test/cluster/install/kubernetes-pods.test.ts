@@ -7,9 +7,9 @@ import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
 import type { Service } from 'kubernetes-types/core/v1.js'
 import { parseAllDocuments } from 'yaml'
 import { environmentOf, serviceLinks } from '../../unit/deploy/pod-environment.ts'
-import { IMAGE_ENVIRONMENT } from '../image-environment.ts'
-import { NamedHosts } from '../named-hosts.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { IMAGE_ENVIRONMENT } from './image-environment.ts'
+import { NamedHosts } from './named-hosts.ts'
 
 const read = (name: string): string => readFileSync(new URL(`../../../../deploy/kubernetes/${name}`, import.meta.url), 'utf8')
 const objects = <T>(name: string): readonly T[] => parseAllDocuments(read(name)).map((document) => document.toJS() as T)

@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url'
 import { hash as hashByArgon2 } from '@node-rs/argon2'
 import { hash as hashByBcrypt } from '@node-rs/bcrypt'
 import { createClient } from 'redis'
-import { openBareRoot } from '../bare-root.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startRedis } from '../sources/user-servers.ts'
+import { openBareRoot } from './bare-root.ts'
 
 const PACKAGE = fileURLToPath(new URL('../../../scripts/package.js', import.meta.url))
 /** Above the length from which a configuration is read again in a thread. */

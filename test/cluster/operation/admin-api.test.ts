@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { Seeded } from '../../fuzz/seeded.ts'
+import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import {
   type ApiDocument,
   type ApiRequest,
@@ -12,8 +13,7 @@ import {
   type Operation,
   operationsOf,
   properRequest,
-} from '../admin-requests.ts'
-import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+} from './admin-requests.ts'
 
 /** The same requests in every run; API_SEED=n tries others. */
 const SEED = Number(process.env['API_SEED'] ?? 1)

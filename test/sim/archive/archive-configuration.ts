@@ -3,7 +3,7 @@
 import type { StorageModel } from '#contract/client/engine-client'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import { type BrokerConfiguration, drawBrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
-import type { SimRandom } from '../random.ts'
+import type { SimRandom } from '../world/random.ts'
 import type { BackendConditions } from './backend.ts'
 import { ARCHIVE_NAMES, BRIEF_MS, TOPIC_KINDS } from './topics.ts'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The faults that archives bring: spells of a backend, a node that dies at a step of archiving, and a leader that is cut off while its pack is on its way.
-import type { Life } from '../life.ts'
-import type { SimRandom } from '../random.ts'
+import type { Life } from '../world/life.ts'
+import type { SimRandom } from '../world/random.ts'
 import type { ArchiveCluster } from './archive-cluster.ts'
 import type { BackendCall } from './backend.ts'
 

@@ -7,7 +7,7 @@ import { parsePackName } from '../../../src/engine/archive/pack-name.ts'
 import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../../src/engine/log/archived/archive-keys.ts'
 import type { Pack } from '../../../src/engine/log/archived/pack.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world/world.ts'
 import type { SimBackend } from './backend.ts'
 import { ArchiveViolation } from './violation.ts'
 

@@ -4,7 +4,7 @@ import type { EngineClient, LogId, Position } from '#contract/client/engine-clie
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
-import type { SimRandom } from '../random.ts'
+import type { SimRandom } from '../world/random.ts'
 import { type ArchiveCluster, settingsOf } from './archive-cluster.ts'
 import { isPressed, type PlacedTopic } from './archive-configuration.ts'
 import type { Calls } from './calls.ts'

@@ -6,8 +6,8 @@
 //   in order         first arrivals of one publisher, topic and QoS, within a session; delayed ones have no order, and `flow-order.ts` has the exception of a cluster
 //   never            what was not sent, what was refused, the will of a client that said goodbye or is back in time, a will or a delayed message before its
 //                    time, a message after its lifetime, a lifetime longer than what is left of it
-import type { ClientObserver, ConnectionEnd, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client-observer.ts'
-import { SimFailure } from '../world.ts'
+import type { ClientObserver, ConnectionEnd, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client/client-observer.ts'
+import { SimFailure } from '../world/world.ts'
 import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import { HistoryChecker } from './history-checker.ts'
 import { Lifetimes } from './lifetimes.ts'

@@ -4,7 +4,7 @@
 //
 //   a message whose session ended before PUBACK or PUBREC     may come after messages of later sessions
 //   a message of QoS 0, the will of a CONNECT without CONNACK  may come after messages of later connections
-import type { TestMessage } from '../client-observer.ts'
+import type { TestMessage } from '../client/client-observer.ts'
 
 export interface OrderedPublish {
   readonly message: TestMessage

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether the stored history is what the publishes of the run can have left behind (D8, Q1, Q3, Q13): each acknowledged message of QoS 1 and 2 is there, once
 // for each time it was sent at QoS 1 and once otherwise, wills included, in the order of sending, at offsets that rise within a topic.
-import type { HistoryEntry } from '../history-reader.ts'
-import { SimFailure } from '../world.ts'
+import type { HistoryEntry } from '../client/history-reader.ts'
+import { SimFailure } from '../world/world.ts'
 import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import type { Lifetimes } from './lifetimes.ts'
 import { within } from './subscription-model.ts'

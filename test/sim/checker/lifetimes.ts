@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Message expiry: what is over is not delivered, and what is left of a lifetime is told (Q19). The server counts from when it got the message: after the
 // first sending, and before the acknowledgement was seen. It wrote a packet after its receiver had sent CONNECT, and before it came.
-import type { DeliveredMessage, TestMessage } from '../client-observer.ts'
+import type { DeliveredMessage, TestMessage } from '../client/client-observer.ts'
 
 interface Lifetime {
   readonly lifeMs: number

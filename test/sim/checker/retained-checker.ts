@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether the retained values are ones that the publishes of the run can have left behind (Q14).
-import type { TestMessage } from '../client-observer.ts'
-import { SimFailure } from '../world.ts'
+import type { TestMessage } from '../client/client-observer.ts'
+import { SimFailure } from '../world/world.ts'
 import { within } from './subscription-model.ts'
 
 /** Times are positions in the order of all observed happenings. */

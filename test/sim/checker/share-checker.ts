@@ -5,8 +5,8 @@
 //   exactly once     at QoS 2: one member in all, whatever happens; at QoS 0: one member, or none
 //   only once        at QoS 1 in a run without faults, unless the publish was repeated
 import { matches } from '#base/topic-filter'
-import type { ClientObserver, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client-observer.ts'
-import { SimFailure } from '../world.ts'
+import type { ClientObserver, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client/client-observer.ts'
+import { SimFailure } from '../world/world.ts'
 
 interface Tracked {
   readonly message: TestMessage

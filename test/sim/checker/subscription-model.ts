@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which subscriptions each client has, as far as the client can know.
 import { matches } from '#base/topic-filter'
-import type { Qos } from '../client-observer.ts'
+import type { Qos } from '../client/client-observer.ts'
 
 /** One uninterrupted life of a subscription. A second SUBSCRIBE of its filter goes on with it. */
 export interface SubscriptionLife {

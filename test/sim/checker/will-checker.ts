@@ -4,7 +4,7 @@
 // The server counts a delay from when it has seen the connection end, which is after the client sent CONNECT. So a client that is back before its delay has
 // passed since that CONNECT has cancelled the will, and no delivery can have come before. A client that is given a new session instead has ended
 // the earlier one, and its will is due whatever its delay [MQTT-3.1.2-8].
-import type { ConnectionEnd, ServerHistory, TestMessage } from '../client-observer.ts'
+import type { ConnectionEnd, ServerHistory, TestMessage } from '../client/client-observer.ts'
 
 interface TrackedWill {
   readonly client: string

@@ -2,9 +2,9 @@
 // What a seed draws for a cluster before anything happens (T7): its size, its settings, how its machines and the ways between them are, and which
 // faults there are and how often. A quarter of all seeds is without faults; the others have a random subset of them.
 import type { RaftTiming } from '#raft'
-import type { SimRandom } from '../random.ts'
+import type { SimRandom } from '../world/random.ts'
 import type { MachineConditions } from './cluster-node.ts'
-import type { PeerConditions } from './conditions.ts'
+import type { PeerConditions } from './network/conditions.ts'
 
 /** Everything that can go wrong, each to be turned off by itself when a failure is made small. */
 export const FAULT_KINDS = [

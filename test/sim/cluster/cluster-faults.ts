@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // What happens to a cluster: each kind of fault comes at random times from a stream of its own, so that a kind can be left out without moving the others.
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 import type { FaultKind, FaultPeriods, HostSettings } from './cluster-configuration.ts'
 import type { ClusterNode, Program } from './cluster-node.ts'
-import type { PeerNetwork } from './peer-network.ts'
+import type { PeerNetwork } from './network/peer-network.ts'
 
 /** The least time between the last fault and the end of the phase in which there are any. */
 const CUT_MS_MEAN = 2_500

@@ -2,17 +2,17 @@
 // The nodes of one group, those that came later included: who runs, who is a member, who leads, and the checkers that are told everything.
 import { must } from '#base/assert'
 import type { ConfState, GroupStatus, NodeId } from '#raft'
-import type { LogCollector } from '../logger.ts'
-import { SimNetwork } from '../network.ts'
-import type { SimProbe } from '../probe.ts'
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { LogCollector } from '../port/logger.ts'
+import { SimNetwork } from '../port/network.ts'
+import type { SimProbe } from '../port/probe.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 import { isQuorum, RaftChecker } from './checker/raft-checker.ts'
 import type { ClusterConfiguration } from './cluster-configuration.ts'
 import { ClusterNode, type DataCopy } from './cluster-node.ts'
+import { PeerNetwork } from './network/peer-network.ts'
 import { NodeTime } from './node-time.ts'
-import { PeerNetwork } from './peer-network.ts'
-import { composeRegisters, GROUP, type RegisterObservers, type RegisterProgram } from './register-program.ts'
+import { composeRegisters, GROUP, type RegisterObservers, type RegisterProgram } from './register/register-program.ts'
 
 export type RegisterNode = ClusterNode<RegisterProgram>
 

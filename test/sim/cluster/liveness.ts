@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Waiting for what must happen in bounded virtual time, in whatever phase of a run of a cluster.
-import { SimFailure, type World } from '../world.ts'
+import { SimFailure, type World } from '../world/world.ts'
 import type { HostSettings } from './cluster-configuration.ts'
 
 /** In election timeouts: a healed majority must have served every client again by then. */

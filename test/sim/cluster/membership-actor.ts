@@ -2,7 +2,7 @@
 // The operator of a cluster: gives the places of ruined nodes to new ones, changes the membership and moves leadership meanwhile, one thing at a time.
 import { must } from '#base/assert'
 import type { ConfChange, ConfState, NodeId } from '#raft'
-import type { SimRandom } from '../random.ts'
+import type { SimRandom } from '../world/random.ts'
 import type { Cluster, RegisterNode } from './cluster.ts'
 
 /** More than so many machines have never been members of one cluster. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clocks of one machine: how fast they run, and how far the wall clock is off. Every incarnation has its own port to them.
 import type { Timer } from '#base/port/clock'
-import { SimClock } from '../clock.ts'
-import type { Life } from '../life.ts'
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import { SimClock } from '../port/clock.ts'
+import type { Life } from '../world/life.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 
 export class NodeTime {
   /** Seconds of this machine in a second of the world. */

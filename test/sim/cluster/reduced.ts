@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What was drawn for a cluster, without some of its faults: what else was drawn stays as it is.
 import type { ClusterConfiguration, FaultKind } from './cluster-configuration.ts'
-import { calm } from './conditions.ts'
+import { calm } from './network/conditions.ts'
 
 type Faulty = Pick<ClusterConfiguration, 'faults' | 'peers' | 'driftMax'>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Starts the processes of a cluster, and starts them again some time after they have ended.
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 import type { ClusterNode, Program } from './cluster-node.ts'
 
 const RESTART_MS_MEAN = 1_500

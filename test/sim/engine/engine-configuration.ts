@@ -3,7 +3,7 @@
 import type { StorageType } from '#contract/client/engine-client'
 import type { FaultPeriods } from '../configuration.ts'
 import type { NodeConditions } from '../node.ts'
-import type { SimRandom } from '../random.ts'
+import type { SimRandom } from '../world/random.ts'
 
 /** Limits of the topics that match, as in `[[topic]]`; 0 for none. */
 export interface DrawnTopicLimits {

@@ -6,8 +6,8 @@ import type { Clock } from '#base/port/clock'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { MetaClient, RetainedMessage, RetainedWrite } from '#contract/client/meta-client'
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 import type { RetainConditions } from './engine-configuration.ts'
 
 const SLOW_MS_MAX = 3_000

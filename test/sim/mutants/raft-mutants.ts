@@ -430,7 +430,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'state-depends-on-what-is-applied-together',
     rule: 'R52',
-    file: 'test/sim/cluster/register-machine.js',
+    file: 'test/sim/cluster/register/register-machine.js',
     from: 'const replies = entries.map((entry) => this.#applyEntry(entry, changed));',
     to: 'const replies = entries.map((entry) => this.#applyEntry(entry, changed));\n        if (entries.length > 1)\n            this.#hash++;',
     hunt: 'cluster',

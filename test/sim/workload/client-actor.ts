@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // One user of the platform: connects, publishes, subscribes, disappears and comes back at random, and settles down when told to.
-import type { Qos } from '../client-observer.ts'
+import type { Qos } from '../client/client-observer.ts'
+import type { ClientSubscription, MqttClient, Will } from '../client/mqtt-client.ts'
 import type { ActionWeights, WorkloadConfiguration } from '../configuration.ts'
-import type { ClientSubscription, MqttClient, Will } from '../mqtt-client.ts'
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 import { drawFilter, type MessageSource } from './message-source.ts'
 
 /** Mean time until a client that is offline connects again. */

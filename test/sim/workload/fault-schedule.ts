@@ -2,8 +2,8 @@
 // What happens to a node: kills, power losses, stops, pauses and failed disks, each at its own rate, until it is healed.
 import type { FaultPeriods } from '../configuration.ts'
 import type { SimNode } from '../node.ts'
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 
 /** Mean time for which a node stays down. */
 const DOWN_MS = 1_500

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Topics, filters and unique messages of the workload.
-import type { Qos, TestMessage } from '../client-observer.ts'
+import type { Qos, TestMessage } from '../client/client-observer.ts'
 import type { WorkloadConfiguration } from '../configuration.ts'
-import type { SimRandom } from '../random.ts'
+import type { SimRandom } from '../world/random.ts'
 
 const QOS: readonly Qos[] = [0, 1, 2]
 /** Some that end within the run, and one that does not: what has it must arrive. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A member of a shared group: takes its seat, acknowledges what comes, leaves and comes back, and settles down when told to.
 import type { ShareChecker } from '../checker/share-checker.ts'
-import type { Qos } from '../client-observer.ts'
-import type { MqttClient } from '../mqtt-client.ts'
-import type { SimRandom } from '../random.ts'
-import type { World } from '../world.ts'
+import type { Qos } from '../client/client-observer.ts'
+import type { MqttClient } from '../client/mqtt-client.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 
 export interface WorkerOptions {
   readonly qos: Qos

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The key-value port with the crash semantics of RocksDB, every write of which can be where the power goes: a prefix of what was not synced is kept.
 import type { KvOperation } from '#base/port/kv'
-import { SortedMap } from '../../sim/sorted-map.ts'
+import { SortedMap } from '../../sim/port/sorted-map.ts'
 import { ModelKv } from './model-kv.ts'
 
 /** Called when a write has reached the store and is not durable: a promise that never settles stops it there. */

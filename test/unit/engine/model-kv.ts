@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The key-value port in memory. Writes can be held back, and the store can be forked as a crash would leave it.
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
-import { SortedMap } from '../../sim/sorted-map.ts'
+import { SortedMap } from '../../sim/port/sorted-map.ts'
 
 const SCAN_PAIRS = 1000
 

@@ -2,7 +2,7 @@
 // An ordered key-value store in memory, for tests of what is built on the port.
 import { assert } from '#base/assert'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
-import { SortedMap } from '../../sim/sorted-map.ts'
+import { SortedMap } from '../../sim/port/sorted-map.ts'
 
 const SCAN_PAIRS = 1000
 

@@ -6,7 +6,7 @@ import type { NodeId } from '../../../src/raft/core/message.ts'
 import type { GroupDriver } from '../../../src/raft/group.ts'
 import { RaftHost } from '../../../src/raft/host.ts'
 import type { RaftGroup } from '../../../src/raft/raft-group.ts'
-import { SimDisk } from '../../sim/disk.ts'
+import { SimDisk } from '../../sim/port/disk.ts'
 import { FakeLogStore, type FakePorts, fakePorts, Outcomes, RecordingMachine, settled } from './fakes.ts'
 
 /** Frames arrive one turn after they were sent, unless the way is cut. */

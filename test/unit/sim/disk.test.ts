@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { SimDisk } from '../../sim/disk.ts'
-import { SECTOR_BYTES } from '../../sim/disk-inode.ts'
-import { SimRandom } from '../../sim/random.ts'
+import { SimDisk } from '../../sim/port/disk.ts'
+import { SECTOR_BYTES } from '../../sim/port/disk-inode.ts'
+import { SimRandom } from '../../sim/world/random.ts'
 import { diskSuite } from '../../suite/disk.ts'
 
 const SEED = 99

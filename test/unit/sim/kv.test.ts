@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Kv } from '#base/port/kv'
-import { SimKvStore } from '../../sim/kv.ts'
-import { Life } from '../../sim/life.ts'
-import { World } from '../../sim/world.ts'
+import { SimKvStore } from '../../sim/port/kv.ts'
+import { Life } from '../../sim/world/life.ts'
+import { World } from '../../sim/world/world.ts'
 import { kvSuite } from '../../suite/kv.ts'
 
 const CONDITIONS = { delayMs: 0.1, syncDelayMs: 1 }

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Channel } from '#base/port/network'
-import type { Endpoint } from '../../sim/connection.ts'
-import { Life } from '../../sim/life.ts'
-import { type NetworkConditions, SimNetwork } from '../../sim/network.ts'
-import { World } from '../../sim/world.ts'
+import type { Endpoint } from '../../sim/port/connection.ts'
+import { type NetworkConditions, SimNetwork } from '../../sim/port/network.ts'
+import { Life } from '../../sim/world/life.ts'
+import { World } from '../../sim/world/world.ts'
 
 const CONDITIONS: NetworkConditions = { delayMs: 2, splitRatio: 0.5, stallRatio: 0.02, stallMsMax: 50, windowBytes: 500, halfOpenRatio: 0 }
 

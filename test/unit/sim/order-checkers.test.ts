@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { DeliveryOracle } from '../../sim/checker/delivery-oracle.ts'
-import type { TestMessage } from '../../sim/client-observer.ts'
-import { ClientOutbound } from '../../sim/client-outbound.ts'
+import type { TestMessage } from '../../sim/client/client-observer.ts'
+import { ClientOutbound } from '../../sim/client/client-outbound.ts'
 
 const messageOf = (sequence: number): TestMessage => ({
   publisher: 'source',

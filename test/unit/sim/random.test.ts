@@ -2,7 +2,7 @@
 // Seeded randomness: reproducible, uniform enough, and split into streams that do not disturb each other (T6).
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { SimRandom } from '../../sim/random.ts'
+import { SimRandom } from '../../sim/world/random.ts'
 
 const draw = (random: SimRandom, count: number): number[] => Array.from({ length: count }, () => random.uint32())
 

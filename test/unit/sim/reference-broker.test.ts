@@ -2,7 +2,7 @@
 // The simulator judged by itself: it accepts a correct broker, and finds every planted bug.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { composeReference, type PlantedBug } from '../../sim/reference-broker.ts'
+import { composeReference, type PlantedBug } from '../../sim/reference/reference-broker.ts'
 import { Simulation } from '../../sim/simulation.ts'
 
 /** Seeds that find each bug, and what the finding must say. */

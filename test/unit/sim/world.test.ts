@@ -2,10 +2,10 @@
 // The world: virtual time, promise jobs, ties by seed, dead incarnations, poison.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { SimClock } from '../../sim/clock.ts'
-import { Life } from '../../sim/life.ts'
-import { NondeterminismError } from '../../sim/poison.ts'
-import { SimFailure, World } from '../../sim/world.ts'
+import { SimClock } from '../../sim/port/clock.ts'
+import { Life } from '../../sim/world/life.ts'
+import { NondeterminismError } from '../../sim/world/poison.ts'
+import { SimFailure, World } from '../../sim/world/world.ts'
 
 const clockOf = (world: World, life: Life): SimClock =>
   new SimClock(world, life, world.random.stream('turns'), { realtimeOffsetMs: 0, turnMsMax: 1 })

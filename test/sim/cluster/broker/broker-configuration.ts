@@ -3,9 +3,9 @@
 import type { Config } from '#base/config/schema'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
-import type { Life } from '../../life.ts'
-import type { NetworkConditions } from '../../network.ts'
-import type { SimRandom } from '../../random.ts'
+import type { NetworkConditions } from '../../port/network.ts'
+import type { Life } from '../../world/life.ts'
+import type { SimRandom } from '../../world/random.ts'
 import {
   type ClusterConfiguration,
   drawClusterConfiguration,
@@ -13,7 +13,7 @@ import {
   type FaultPeriods,
   type HostSettings,
 } from '../cluster-configuration.ts'
-import type { RpcConditions } from '../meta/rpc-conditions.ts'
+import type { RpcConditions } from '../meta/rpc/rpc-conditions.ts'
 
 export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workload'> {
   readonly rpc: RpcConditions

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes of a cluster that only serve clients: each process is a new node, which the cluster lets in. While the world is disturbed they die, stop and stand still, and others take their place.
 import type { NodeId } from '#base/port/peer-transport'
-import type { SimRandom } from '../../random.ts'
-import type { World } from '../../world.ts'
+import type { SimRandom } from '../../world/random.ts'
+import type { World } from '../../world/world.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import type { BrokerProgram } from './broker-program.ts'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // While replicas move between nodes, nobody may vote in a log without having all of it, and enough nodes must vote.
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
-import { SimFailure, type World } from '../../world.ts'
+import { SimFailure, type World } from '../../world/world.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import { type BrokerProgram, sharedGroupsOf } from './broker-program.ts'
 

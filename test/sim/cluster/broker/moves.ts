@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Has the replicas of logs move between nodes that are more than the replicas of a log: an operator drains nodes and takes them back.
 import { isPlatformError } from '#base/error'
-import type { SimRandom } from '../../random.ts'
-import type { World } from '../../world.ts'
+import type { SimRandom } from '../../world/random.ts'
+import type { World } from '../../world/world.ts'
 
 const ORDER_MS_MEAN = 4_000
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether each client id has one owner (Q9): a node that still serves a connection whose client has long been taken in by another one must find that out within six seconds. Time in which the
 // node could not find it out does not count: while it stands still, or does not reach all the others.
-import type { ClientConnection } from '../../client-connection.ts'
-import type { MqttClient } from '../../mqtt-client.ts'
-import { SimFailure, type World } from '../../world.ts'
+import type { ClientConnection } from '../../client/client-connection.ts'
+import type { MqttClient } from '../../client/mqtt-client.ts'
+import { SimFailure, type World } from '../../world/world.ts'
 
 /** After this time a broker that does not answer is fenced. */
 const FENCED_MS = 6_000

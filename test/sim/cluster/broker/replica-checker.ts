@@ -2,7 +2,7 @@
 // Whether all nodes have the same bytes at each position of each stored log.
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
-import { SimFailure } from '../../world.ts'
+import { SimFailure } from '../../world/world.ts'
 
 const READ_BYTES = 1 << 20
 

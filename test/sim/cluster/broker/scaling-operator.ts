@@ -3,7 +3,7 @@
 // a command again when it has failed. Meanwhile the disk of a leader reaches its limit, and stays there until others lead.
 import type { GroupStatus } from '#raft'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import { addressOf } from '../meta/meta-program.ts'
 import type { BrokerCluster, BrokerNode, ClusterOrder } from './broker-cluster.ts'
 import { DISK_FREE_MIN_BYTES, type Scaling } from './broker-configuration.ts'

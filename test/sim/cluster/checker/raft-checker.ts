@@ -9,7 +9,7 @@
 //   durability             a restart finds what was synced
 import { crc32c } from '#base/binary/crc32c'
 import type { ConfState, Entry, GroupStatus, GroupWrite, LogIndex, NodeId, RecoveredGroup, Term } from '#raft'
-import { SimFailure } from '../../world.ts'
+import { SimFailure } from '../../world/world.ts'
 import { ReplicaLog } from './replica-log.ts'
 
 /** What is checked, by the name under which a failure tells of it. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The history of calls on named registers, checked key by key; keys that one call has touched together are checked together (T12).
-import { SimFailure } from '../../world.ts'
-import type { RegisterCall, RegisterReply, RegisterValue } from '../register-call.ts'
+import { SimFailure } from '../../world/world.ts'
+import type { RegisterCall, RegisterReply, RegisterValue } from '../register/register-call.ts'
 import { checkLinearizable, type Model, type Operation } from './linearizability.ts'
 
 export type RegisterOperation = Operation<RegisterCall, RegisterReply>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One direction of a connection between two processes, as TCP has it: in order, late by any delay, and sent again until the way is free.
-import type { Life } from '../../life.ts'
-import type { World } from '../../world.ts'
+import type { Life } from '../../world/life.ts'
+import type { World } from '../../world/world.ts'
 
 /** What carries it. */
 export interface WaySurroundings {

@@ -4,8 +4,8 @@ import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
-import type { Life } from '../../life.ts'
-import type { World } from '../../world.ts'
+import type { Life } from '../../world/life.ts'
+import type { World } from '../../world/world.ts'
 import type { ByteWay } from './byte-way.ts'
 
 /** As production has them: a ping after a second of the last answer, and three more until it is given up. */

@@ -3,9 +3,9 @@
 import type { NodeId } from '#base/port/peer-transport'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { ADMIN_SERVICE, RpcAdminClient } from '#meta'
-import type { World } from '../../world.ts'
+import type { World } from '../../world/world.ts'
 import type { ClusterNode, Program } from '../cluster-node.ts'
-import type { RpcNetwork } from './rpc-network.ts'
+import type { RpcNetwork } from './rpc/rpc-network.ts'
 
 export class GroupStatuses {
   readonly #world: World

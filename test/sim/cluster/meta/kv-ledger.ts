@@ -2,7 +2,7 @@
 // What clients of the key-value store have done and seen, and whether it agrees with the history that watches tell: each write is there once or never, whole, at the
 // revision that its client was told (R54), and revisions are in the order of real time.
 import type { KvEvent, KvRevision } from '#contract/client/kv-client'
-import { SimFailure } from '../../world.ts'
+import { SimFailure } from '../../world/world.ts'
 import type { KvChanges } from './watch-checker.ts'
 
 /** 'refused': it was not done and will not be, or its compare failed. */

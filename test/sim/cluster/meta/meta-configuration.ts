@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a seed draws for a cluster that shares metadata: the machines, ways and faults of any cluster, and how clients reach it.
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import { type ClusterConfiguration, drawClusterConfiguration, type HostSettings, isSlow } from '../cluster-configuration.ts'
-import type { RpcConditions } from './rpc-conditions.ts'
+import type { RpcConditions } from './rpc/rpc-conditions.ts'
 
 export interface MetaWorkload {
   readonly clients: number

@@ -3,8 +3,8 @@
 // leadership. All by the commands that a person would give, over the same ways that lose and break.
 import { type ClusterAccess, runCtl } from '#cli'
 import { RpcAdminClient } from '#meta'
-import { Life } from '../../life.ts'
-import type { SimRandom } from '../../random.ts'
+import { Life } from '../../world/life.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { MembershipPeriods } from '../membership-actor.ts'
 import { NodeTime } from '../node-time.ts'
 import type { MetaCluster, MetaNode } from './meta-cluster.ts'

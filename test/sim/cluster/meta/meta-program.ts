@@ -8,12 +8,12 @@ import type { Ports } from '#base/port/ports'
 import { type AddressBook, MetaService } from '#meta'
 import type { ClusterParts } from '../../../../roles/compose/member.ts'
 import { composeNode } from '../../../../roles/compose/node.ts'
-import type { Life } from '../../life.ts'
-import { SimFailure } from '../../world.ts'
+import type { Life } from '../../world/life.ts'
+import { SimFailure } from '../../world/world.ts'
 import type { HostSettings } from '../cluster-configuration.ts'
 import type { Program } from '../cluster-node.ts'
-import type { RpcNetwork } from './rpc-network.ts'
-import type { SessionWorkload } from './session-workload.ts'
+import type { RpcNetwork } from './rpc/rpc-network.ts'
+import type { SessionWorkload } from './session/session-workload.ts'
 
 /** Ids of the groups of metadata, cursors and sessions, as production numbers them. */
 export const META_GROUPS = [1, 0x100, 0x200] as const

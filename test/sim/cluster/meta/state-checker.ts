@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Replicas that have applied the same entries hold the same: equal hashes at each index (R51), and equal bytes of all keys of a group (R41).
-import type { SortedMap } from '../../sorted-map.ts'
-import { SimFailure } from '../../world.ts'
+import type { SortedMap } from '../../port/sorted-map.ts'
+import { SimFailure } from '../../world/world.ts'
 
 export class StateBroken extends SimFailure {
   readonly checker = 'state'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A reader of a watch: quick or slow, and now and then it closes the watch and takes up another one where it stood, perhaps at another node.
 import type { KvClient, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
-import type { SimRandom } from '../../random.ts'
-import type { World } from '../../world.ts'
+import type { SimRandom } from '../../world/random.ts'
+import type { World } from '../../world/world.ts'
 import type { WatchObserver } from './watch-checker.ts'
 
 export interface WatchHabits {

@@ -2,7 +2,7 @@
 // What watches promise (T13): ordered, unique, atomic, without a gap, resumable from any revision told, with the true value of before. Watches of all keys from the
 // first revision define the history, each revision by whoever is told of it first; every other watch must show its part of the same.
 import type { KvEvent, KvItem, KvRevision, KvWatchMessage } from '#contract/client/kv-client'
-import { SimFailure } from '../../world.ts'
+import { SimFailure } from '../../world/world.ts'
 
 export class WatchBroken extends SimFailure {
   readonly checker = 'watch'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What all actors of the engine's workload are: they act now and then while a process serves, until they are told to settle.
-import type { SimRandom } from '../../random.ts'
-import type { World } from '../../world.ts'
+import type { SimRandom } from '../../world/random.ts'
+import type { World } from '../../world/world.ts'
 import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineNode, EngineProcess } from '../engine-node.ts'
 import type { TopicPlan } from './topic-plan.ts'

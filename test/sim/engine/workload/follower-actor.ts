@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The broker's side of the tail: registers the same filters with each process, more of them in time, and others that it takes back again.
 
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
 

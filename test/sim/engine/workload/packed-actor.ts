@@ -4,7 +4,7 @@
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type PackedFields, SEQUENCE_MAX, sequenceAfter } from '#contract/record/packed-record'
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import { encodeRecords, type SentRecord } from '../sent-record.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A publisher without sequences: it sends each record once, whatever becomes of it.
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import type { RecordContent } from '../sent-record.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // An operator who removes a topic now and then. What was acknowledged before must be gone for good when the engine says so.
 import { must } from '#base/assert'
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import { type ActorSurroundings, EngineActor } from './engine-actor.ts'

@@ -2,7 +2,7 @@
 // A publisher whose records have sequences, as those of QoS 2: it sends a record until it is acknowledged, then releases the sequence until that is certain,
 // and only then uses it again (D14, L31).
 import type { LogId } from '#contract/client/engine-client'
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import type { SentRecord } from '../sent-record.ts'

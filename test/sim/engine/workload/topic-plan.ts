@@ -2,7 +2,7 @@
 // The topics of a run, which of them share a log, and filters that match some of them.
 import { must } from '#base/assert'
 import type { StorageType } from '#contract/client/engine-client'
-import type { SimRandom } from '../../random.ts'
+import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineNode, EngineProcess } from '../engine-node.ts'

@@ -6,7 +6,7 @@ import { chooseCluster, findClusters, type SnapshotSurvey, Snapshots } from '#ba
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { listSnapshots, PART_BYTES } from '../../../../src/backup/snapshot/stored-snapshots.ts'
-import { SimRandom } from '../../../sim/random.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
 import { MemoryStore } from '../../engine/archive/memory-store.ts'
 import { HandClock } from '../../hand-clock.ts'
 

@@ -14,8 +14,8 @@ import type { Authenticator } from '../../../../src/broker/security/authenticato
 import { AuthenticatorChain } from '../../../../src/broker/security/authenticator-chain.ts'
 import { FailureLog } from '../../../../src/broker/security/failure-log.ts'
 import { Security, type SecuritySettings, securitySettings } from '../../../../src/broker/security/security.ts'
-import { NO_FILES } from '../../../sim/no-files.ts'
-import { NO_SOURCES } from '../../../sim/no-sources.ts'
+import { NO_FILES } from '../../../sim/port/no-files.ts'
+import { NO_SOURCES } from '../../../sim/port/no-sources.ts'
 
 const ADDRESS = '192.0.2.1'
 

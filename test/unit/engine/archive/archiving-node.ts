@@ -5,7 +5,7 @@ import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
 import type { TopicArchiving } from '../../../../src/engine/archive/archive-plan.ts'
-import { SimRandom } from '../../../sim/random.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
 import { MemoryStore } from './memory-store.ts'
 

@@ -5,7 +5,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DiskFile } from '#base/port/disk'
 import { BoundedDisk } from '#raft'
-import { SimDisk } from '../../../sim/disk.ts'
+import { SimDisk } from '../../../sim/port/disk.ts'
 import { diskSuite } from '../../../suite/disk.ts'
 
 /** Counts the files that are open. */

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { FileLogStore } from '#raft'
 import type { LogCopy, LogStore } from '../../../../src/raft/log-store.ts'
 import { copyAtOnce } from '../../../../src/raft/writing/held-logs.ts'
-import { SimDisk } from '../../../sim/disk.ts'
+import { SimDisk } from '../../../sim/port/disk.ts'
 import { dumpStore, entries, hardState, LogModel, start } from '../log/log-model.ts'
 import { ManualClock } from '../log/manual-clock.ts'
 

@@ -7,8 +7,8 @@ import type { Config } from '#base/config/schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { decodeIdentity, encodeIdentity, type Identity, openIdentity } from '../../../../roles/cluster/identity.ts'
-import { type DiskOperation, SimDisk } from '../../../sim/disk.ts'
-import { SimRandom } from '../../../sim/random.ts'
+import { type DiskOperation, SimDisk } from '../../../sim/port/disk.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
 
 const SEED = 35
 

@@ -8,8 +8,8 @@ import {
   type RegisterOperation,
   registerModel,
 } from '../../../sim/cluster/checker/register-history.ts'
-import type { RegisterCall, RegisterReply } from '../../../sim/cluster/register-call.ts'
-import { SimRandom } from '../../../sim/random.ts'
+import type { RegisterCall, RegisterReply } from '../../../sim/cluster/register/register-call.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
 
 const OPEN = Number.POSITIVE_INFINITY
 

@@ -5,9 +5,9 @@ import { it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
 import { FREE_WAYS, type Ways } from '../../../sim/cluster/duplex/duplex-network.ts'
-import { RpcNetwork } from '../../../sim/cluster/meta/rpc-network.ts'
-import { Life } from '../../../sim/life.ts'
-import { World } from '../../../sim/world.ts'
+import { RpcNetwork } from '../../../sim/cluster/meta/rpc/rpc-network.ts'
+import { Life } from '../../../sim/world/life.ts'
+import { World } from '../../../sim/world/world.ts'
 import { duplexSuite, Side } from '../../../suite/duplex.ts'
 
 const CONDITIONS = { delayMsMean: 1, tailRatio: 0, tailMs: 0, lossRatio: 0, breakRatio: 0, windowMessages: 32 }

@@ -12,8 +12,8 @@ import { EngineViolation, type Promised } from '../../../sim/engine/checker/viol
 import { drawEngineConfiguration, type EngineSettings } from '../../../sim/engine/engine-configuration.ts'
 import { FakeMeta } from '../../../sim/engine/fake-meta.ts'
 import { encodeRecords, type SentRecord } from '../../../sim/engine/sent-record.ts'
-import { SimRandom } from '../../../sim/random.ts'
-import { World } from '../../../sim/world.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
+import { World } from '../../../sim/world/world.ts'
 
 const KEEPS_ALL: EngineSettings = { ...drawEngineConfiguration(new SimRandom(1)).engine, maxAgeMs: 0, maxBytes: 0, topics: [] }
 

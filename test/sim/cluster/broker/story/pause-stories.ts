@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What happens to one node, told by itself, so that the pause of the others can be measured: clients that are not its own must be served again within a bound.
-import { SimFailure } from '../../../world.ts'
+import { SimFailure } from '../../../world/world.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import type { Stage } from './stage.ts'
 import type { BrokerStory } from './story.ts'

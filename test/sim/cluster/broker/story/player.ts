@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A strict client that does what a story tells it: it is at a node or away, and publishes until it is told to be silent.
-import type { Qos, TestMessage } from '../../../client-observer.ts'
-import type { ClientSubscription, MqttClient, Will } from '../../../mqtt-client.ts'
-import type { SimRandom } from '../../../random.ts'
-import type { World } from '../../../world.ts'
+import type { Qos, TestMessage } from '../../../client/client-observer.ts'
+import type { ClientSubscription, MqttClient, Will } from '../../../client/mqtt-client.ts'
+import type { SimRandom } from '../../../world/random.ts'
+import type { World } from '../../../world/world.ts'
 
 export interface Part {
   readonly subscriptions?: readonly ClientSubscription[]

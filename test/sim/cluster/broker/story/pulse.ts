@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A publisher that sends one message of QoS 1 after the other to a topic, and knows how long it had to wait for an acknowledgement at most.
-import { ClientConnection } from '../../../client-connection.ts'
-import type { SimNetwork } from '../../../network.ts'
-import type { SimRandom } from '../../../random.ts'
-import { SimFailure, type World } from '../../../world.ts'
+import { ClientConnection } from '../../../client/client-connection.ts'
+import type { SimNetwork } from '../../../port/network.ts'
+import type { SimRandom } from '../../../world/random.ts'
+import { SimFailure, type World } from '../../../world/world.ts'
 
 const BEAT_MS = 50
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A client whose every packet a story chooses, for what hangs on the moment at which one of them is sent. The oracle knows nothing of it: the story counts what it gets.
 import type { IConnectPacket, Packet } from 'mqtt-packet'
-import type { ClientConnection } from '../../../client-connection.ts'
+import type { ClientConnection } from '../../../client/client-connection.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { type Stage, StoryFailure } from './stage.ts'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Devices that have the same client id by mistake, one at each node: each comes back whenever another one has driven it out.
 import type { Packet } from 'mqtt-packet'
-import type { ClientConnection } from '../../../client-connection.ts'
+import type { ClientConnection } from '../../../client/client-connection.ts'
 import type { Stage } from './stage.ts'
 
 const CLIENT = 'rival'

@@ -6,7 +6,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { readPackHead } from '../../../../../src/engine/archive/pack/pack-head.ts'
 import type { PlacedPack } from '../../../../../src/engine/archive/pack/pack-reads.ts'
-import { SimRandom } from '../../../../sim/random.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { MemoryStore } from '../memory-store.ts'
 import { newReader, putPack, randomBatches, readAll, recordsOf, sensorBatches } from './pack-samples.ts'
 

@@ -13,8 +13,8 @@ import type { PackReads, PlacedPack } from '../../../../../src/engine/archive/pa
 import { type PackHead, writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
 import { FilterSet } from '../../../../../src/engine/log/read/filter-set.ts'
 import { endOf } from '../../../../../src/engine/log/read/record-selection.ts'
-import { SimMetrics } from '../../../../sim/metrics.ts'
-import type { SimRandom } from '../../../../sim/random.ts'
+import { SimMetrics } from '../../../../sim/port/metrics.ts'
+import type { SimRandom } from '../../../../sim/world/random.ts'
 import type { MemoryStore } from '../memory-store.ts'
 
 export interface PlainRecord {

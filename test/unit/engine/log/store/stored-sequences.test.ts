@@ -5,7 +5,7 @@ import { uint64Bytes } from '#base/binary/bytes'
 import type { KvOperation } from '#base/port/kv'
 import { LogKeys } from '../../../../../src/engine/log/store/key-layout.ts'
 import { type PublisherSequence, StoredSequences } from '../../../../../src/engine/log/store/stored-sequences.ts'
-import { SimRandom } from '../../../../sim/random.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 
 const keys = new LogKeys(3)
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { matches } from '#base/topic-filter'
-import { SimRandom } from '../../../../sim/random.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
 import { partitionOf, pass, produce, trim } from './partition-node.ts'
 

@@ -20,7 +20,7 @@ import { MemoryRoom } from '../../../../../src/protocol/kafka/connection/memory-
 import { describeAcls } from '../../../../../src/protocol/kafka/security/describe-acls.ts'
 import { serve } from '../../../../../src/protocol/kafka/service.ts'
 import { readResponse, requestFrame } from '../../../../cluster/kafka/wire-client.ts'
-import { NO_FILES } from '../../../../sim/no-files.ts'
+import { NO_FILES } from '../../../../sim/port/no-files.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
 /** Like Produce: overlaps, and is answered when the test takes it from `stores`. */

@@ -15,7 +15,7 @@ import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition
 import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
 import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
-import { SimMetrics } from '../../../../sim/metrics.ts'
+import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { FakeCaller, FakeLogs, PROPERTIES, settled, storedBatch } from '../record/fake-logs.ts'
 import { batchesIn, messagesIn, sentBatch } from '../record/sent-batch.ts'

@@ -14,8 +14,8 @@ import { Coordinator } from '../../../../../src/protocol/kafka/group/coordinator
 import type { GroupSide } from '../../../../../src/protocol/kafka/group/service/group-side.ts'
 import type { Caller, Service } from '../../../../../src/protocol/kafka/service.ts'
 import type { KafkaTopic, KafkaTopics } from '../../../../../src/protocol/kafka/topic/topic.ts'
-import { SimMetrics } from '../../../../sim/metrics.ts'
-import { SimRandom } from '../../../../sim/random.ts'
+import { SimMetrics } from '../../../../sim/port/metrics.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { createMetaNode, type MetaNode, NOW_MS } from '../../../meta/meta-node.ts'
 

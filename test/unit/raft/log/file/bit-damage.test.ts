@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { crc32c } from '#base/binary/crc32c'
 import { isSingleBitFlip } from '../../../../../src/raft/log/file/bit-damage.ts'
-import { SimRandom } from '../../../../sim/random.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 
 describe('isSingleBitFlip', () => {
   it('finds every single bit, of the message and of the checksum, at every length', () => {

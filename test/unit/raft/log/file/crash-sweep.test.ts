@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { FileLogStore, type GroupWrite } from '#raft'
-import { type DiskOperation, SimDisk } from '../../../../sim/disk.ts'
-import type { Unsynced } from '../../../../sim/disk-inode.ts'
-import { SimRandom } from '../../../../sim/random.ts'
+import { type DiskOperation, SimDisk } from '../../../../sim/port/disk.ts'
+import type { Unsynced } from '../../../../sim/port/disk-inode.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { dumpStore, entries, entry, hardState, LogModel, start } from '../log-model.ts'
 import { ManualClock } from '../manual-clock.ts'
 

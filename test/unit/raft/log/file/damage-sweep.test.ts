@@ -6,7 +6,7 @@ import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { FileLogStore, type GroupWrite } from '#raft'
-import { SimDisk } from '../../../../sim/disk.ts'
+import { SimDisk } from '../../../../sim/port/disk.ts'
 import { dumpStore, entries, entry, hardState, LogModel, start } from '../log-model.ts'
 import { ManualClock } from '../manual-clock.ts'
 

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type EntryCopies, FileLogStore, type LogStore } from '#raft'
-import { SimDisk } from '../../../../sim/disk.ts'
+import { SimDisk } from '../../../../sim/port/disk.ts'
 import { entry } from '../log-model.ts'
 import { ManualClock } from '../manual-clock.ts'
 

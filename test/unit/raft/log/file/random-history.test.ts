@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { BoundedDisk, type Entry, FileLogStore, type GroupWrite } from '#raft'
-import { SimDisk } from '../../../../sim/disk.ts'
-import { SimRandom } from '../../../../sim/random.ts'
+import { SimDisk } from '../../../../sim/port/disk.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { dumpStore, entry, hardState, LogModel, start } from '../log-model.ts'
 import { ManualClock } from '../manual-clock.ts'
 

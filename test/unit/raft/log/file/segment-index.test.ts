@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FileLogStore } from '#raft'
-import { SimDisk } from '../../../../sim/disk.ts'
+import { SimDisk } from '../../../../sim/port/disk.ts'
 import { entry } from '../log-model.ts'
 import { ManualClock } from '../manual-clock.ts'
 

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { PeerFile } from '#server'
-import { SimDisk } from '../../../../sim/disk.ts'
+import { SimDisk } from '../../../../sim/port/disk.ts'
 
 const clockAt = (nowMs: number) => ({
   monotonic: () => 0,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { createMetaMachine } from '#meta'
 import { StateBroken, StateChecker } from '../../../../sim/cluster/meta/state-checker.ts'
-import { SortedMap } from '../../../../sim/sorted-map.ts'
+import { SortedMap } from '../../../../sim/port/sorted-map.ts'
 import { MemoryKv } from '../../../meta/memory-kv.ts'
 
 const GROUP = 1

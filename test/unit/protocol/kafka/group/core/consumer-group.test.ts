@@ -8,7 +8,7 @@ import { ConsumerGroup } from '../../../../../../src/protocol/kafka/group/core/c
 import { type ConsumerHeartbeat, EPOCH, type HeartbeatAnswer } from '../../../../../../src/protocol/kafka/group/core/consumer-member.ts'
 import { NO_PARTITIONS, type PartitionSet, partitionKey, without } from '../../../../../../src/protocol/kafka/group/core/partition-set.ts'
 import { decodeMembers, encodeMembers } from '../../../../../../src/protocol/kafka/group/store/group-codec.ts'
-import { SimRandom } from '../../../../../sim/random.ts'
+import { SimRandom } from '../../../../../sim/world/random.ts'
 
 const RULES = { membersMax: 100, bytesMax: 1 << 20, sessionTimeoutMs: 45_000 }
 const REBALANCE_MS = 100_000

@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+// A node on a small disk under steady load: consumers come and go, sessions stay away, in the middle another program fills the disk for a minute, and the node is killed and started while it is full. It must
+// not end, publishers must go on as soon as there is room, and what the sessions that are away are owed must be there. Takes root (a file system of its own).
+//
+//   node dist/test/bench/storage/small-disk.js [MINUTES = 10] [MIB = 1024] [MESSAGES PER SECOND = 10000] [key=value …]
+import { fetchText, residentKiB } from '../../cluster/process-figures.ts'
+import { ServerProcess } from '../../cluster/server-process.ts'
+import { LoadClient } from '../load-client.ts'
+import { ImageDisk } from './image-disk.ts'
+
+const PUBLISHERS = 4
+const SESSIONS_AWAY = 10
+const OWED_PER_SECOND = 100
+const BURST_MS = 100
+const PAYLOAD = Buffer.alloc(1000, 'x')
+/** The other program has the disk for so long; the node is killed and started in the middle of it. */
+const FULL_MS = 60_000
+/** What a session is owed is given up when nothing has come for so long. */
+const SILENCE_MS = 30_000
+
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+interface Stay {
+  readonly stayMs: number
+  readonly awayMs: number
+  readonly clean: boolean
+}
+
+class SmallDiskLoad {
+  readonly #disk: ImageDisk
+  readonly #settings: readonly string[]
+  #server: ServerProcess
+  #isRunning = true
+  /** Killed on purpose. */
+  #isDown = false
+  acknowledged = 0
+  owed = 0
+  received = 0
+  readonly faults: string[] = []
+
+  private constructor(disk: ImageDisk, settings: readonly string[], server: ServerProcess) {
+    this.#disk = disk
+    this.#settings = settings
+    this.#server = server
+    this.#watch()
+  }
+
+  static async start(disk: ImageDisk, settings: readonly string[]): Promise<SmallDiskLoad> {
+    return new SmallDiskLoad(disk, settings, await ServerProcess.start({ directory: disk.directory, settings }))
+  }
+
+  get server(): ServerProcess {
+    return this.#server
+  }
+
+  stopLoad(): void {
+    this.#isRunning = false
+  }
+
+  async killAndStart(): Promise<void> {
+    this.#isDown = true
+    await this.#server.kill()
+    process.stdout.write(this.#server.stderr)
+    this.#server = await ServerProcess.spawn({ directory: this.#disk.directory, settings: this.#settings })
+    this.#watch()
+    this.#isDown = false
+  }
+
+  async stop(): Promise<number | string> {
+    this.#isDown = true
+    return this.#server.stop()
+  }
+
+  /** Ends the run of whoever was connected, and begins it again: the node is killed in the middle. */
+  async #again(work: () => Promise<void>): Promise<void> {
+    while (this.#isRunning) await work().catch(() => pause(500))
+  }
+
+  async publish(topic: string, perSecond: number, onAcknowledged: (count: number) => void): Promise<void> {
+    let round = 0
+    const messages = Array.from({ length: Math.max(1, Math.round((perSecond * BURST_MS) / 1000)) }, (_, at) => at)
+    await this.#again(async () => {
+      const client = await LoadClient.connect(this.#server.port, `publisher-${topic}`, { clean: true })
+      for (let dueMs = performance.now(); this.#isRunning; dueMs = Math.max(dueMs + BURST_MS, performance.now() - 1000)) {
+        await pause(Math.max(0, dueMs - performance.now()))
+        const names = messages.map((at) => ({ topic: `${topic}/${(round + at) % 50}`, payload: PAYLOAD }))
+        round++
+        onAcknowledged(await client.publish(names))
+      }
+      await client.disconnect()
+    })
+  }
+
+  /** Comes, reads what it has missed, and goes. */
+  async comeAndGo(clientId: string, filter: string, perSecond: number, { stayMs, awayMs, clean }: Stay): Promise<void> {
+    await this.#again(async () => {
+      const client = await LoadClient.connect(this.#server.port, clientId, { clean })
+      if (!client.sessionPresent) await client.subscribe(filter, 1)
+      // What comes at once was missed.
+      let before = 0
+      do {
+        before = client.received
+        await pause(stayMs)
+      } while (client.received - before > (1.5 * perSecond * stayMs) / 1000)
+      this.received += client.received
+      await client.disconnect()
+      await pause(awayMs)
+    })
+  }
+
+  #watch(): void {
+    const server = this.#server
+    void server.exited.then((code) => {
+      if (!this.#isDown) this.faults.push(`the node ended with ${code}: ${server.stderr.slice(-600)}`)
+    })
+  }
+}
+
+async function sample(load: SmallDiskLoad, disk: ImageDisk, beganMs: number): Promise<void> {
+  let before = 0
+  let heldMs = 0
+  for (let second = 0; load.faults.length === 0; second++) {
+    await pause(1000)
+    const rate = load.acknowledged - before
+    before = load.acknowledged
+    heldMs = rate === 0 ? heldMs + 1000 : 0
+    if (second % 10 !== 0 && heldMs !== 1000) continue
+    const ready = await fetchText(load.server, '/health/ready').catch(() => ({ status: 0, text: 'no answer' }))
+    const seconds = Math.round((performance.now() - beganMs) / 1000)
+    // Killed a moment ago.
+    if (ready.status === 0) continue
+    const { now } = residentKiB(load.server)
+    const line = {
+      seconds,
+      rate,
+      freeMiB: disk.freeMiB,
+      residentMiB: Math.round(now / 1024),
+      received: load.received,
+      status: ready.status,
+    }
+    process.stdout.write(`${JSON.stringify(line)} ${ready.text.slice(0, 300)}\n`)
+  }
+}
+
+async function main([minutes = '10', mib = '1024', perSecond = '10000', ...settings]: readonly string[]): Promise<void> {
+  const disk = new ImageDisk(Number(mib))
+  const load = await SmallDiskLoad.start(disk, settings)
+  try {
+    const away = Array.from({ length: SESSIONS_AWAY }, (_, at) => `away-${at}`)
+    for (const clientId of away) {
+      const client = await LoadClient.connect(load.server.port, clientId, { clean: false })
+      await client.subscribe('owed/#', 1)
+      await client.disconnect()
+    }
+    const beganMs = performance.now()
+    const rate = Number(perSecond) / PUBLISHERS
+    const working = [
+      ...Array.from({ length: PUBLISHERS }, (_, at) => load.publish(`live/${at}`, rate, (count) => (load.acknowledged += count))),
+      load.publish('owed', OWED_PER_SECOND, (count) => (load.owed += count)),
+      load.comeAndGo('reader-0', 'live/0/#', rate, { stayMs: 5_000, awayMs: 5_000, clean: false }),
+      load.comeAndGo('reader-1', 'live/1/#', rate, { stayMs: 2_000, awayMs: 10_000, clean: false }),
+      load.comeAndGo('visitor', 'live/2/#', rate, { stayMs: 3_000, awayMs: 3_000, clean: true }),
+    ]
+    void sample(load, disk, beganMs)
+    const halfMs = (Number(minutes) * 60_000 - FULL_MS) / 2
+    const say = (words: string): void => void process.stdout.write(`-- ${words}\n`)
+    await pause(halfMs)
+    say('another program fills the disk')
+    disk.fill()
+    await pause(FULL_MS / 2)
+    say('kill -9, and a start')
+    await load.killAndStart()
+    await pause(FULL_MS / 2)
+    say('the other program gives the room back')
+    disk.clear()
+    const clearedMs = performance.now()
+    const before = load.acknowledged
+    while (load.acknowledged === before && performance.now() - clearedMs < 60_000) await pause(50)
+    say(`publishers went on after ${Math.round(performance.now() - clearedMs)} ms`)
+    await pause(halfMs)
+    load.stopLoad()
+    await Promise.all(working)
+    const missed: number[] = []
+    for (const clientId of away) {
+      const client = await LoadClient.connect(load.server.port, clientId, { clean: false })
+      let before = 0
+      for (let silentMs = 0; silentMs < SILENCE_MS && client.received < load.owed; silentMs += 100) {
+        await pause(100)
+        if (client.received > before) silentMs = 0
+        before = client.received
+      }
+      missed.push(load.owed - client.received)
+      client.destroy()
+    }
+    say(`acknowledged ${load.acknowledged}, owed to the sessions that were away ${load.owed}, of these missed ${missed.join(', ')}`)
+    say(`exit code ${await load.stop()}`)
+    for (const fault of load.faults) say(`WRONG: ${fault}`)
+    process.stdout.write(load.server.stderr)
+  } finally {
+    await load.server.kill()
+    disk.remove()
+  }
+}
+
+await main(process.argv.slice(2))
+process.exit()

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Hosts with names and addresses of their own, as containers have them: network namespaces on one bridge. Takes Linux, root and iproute2.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import type { TestLife } from '../server-process.ts'
+
+/** `ip netns exec` shows this file in place of /etc/hosts. */
+const hostsDirectory = (namespace: string): string => `/etc/netns/${namespace}`
+
+const ip = (...words: readonly string[]): void => void execFileSync('ip', words, { stdio: ['ignore', 'ignore', 'pipe'] })
+
+export class NamedHosts {
+  readonly #prefix = `robustmq-${process.pid}`
+  readonly #names: readonly string[]
+  readonly #addresses = new Map<string, string>()
+  /** Lines of the file with names, which stay when a host moves. */
+  readonly #former: string[] = []
+
+  /** Undefined where there can be none. */
+  static open(context: TestLife, names: readonly string[]): NamedHosts | undefined {
+    if (process.getuid?.() !== 0 || spawnSync('ip', ['netns', 'list']).status !== 0) return undefined
+    return new NamedHosts(context, names)
+  }
+
+  private constructor(context: TestLife, names: readonly string[]) {
+    this.#names = names
+    const bridge = `${this.#prefix}-bridge`
+    context.after(() => {
+      for (const namespace of [bridge, ...names.map((name) => this.#namespace(name))]) {
+        spawnSync('ip', ['netns', 'del', namespace])
+        rmSync(hostsDirectory(namespace), { recursive: true, force: true })
+      }
+    })
+    ip('netns', 'add', bridge)
+    ip('-n', bridge, 'link', 'add', 'bridge', 'up', 'type', 'bridge')
+    for (const [index, name] of names.entries()) {
+      const namespace = this.#namespace(name)
+      ip('netns', 'add', namespace)
+      mkdirSync(hostsDirectory(namespace), { recursive: true })
+      ip('link', 'add', 'eth0', 'netns', namespace, 'type', 'veth', 'peer', 'name', `port${index}`, 'netns', bridge)
+      ip('-n', bridge, 'link', 'set', `port${index}`, 'up', 'master', 'bridge')
+      ip('-n', namespace, 'link', 'set', 'lo', 'up')
+      ip('-n', namespace, 'link', 'set', 'eth0', 'up')
+    }
+    this.#writeNames()
+  }
+
+  /** Gives a host an address, in place of the one that it had. From now on all hosts know it by its name. */
+  join(name: string, address: string): void {
+    const namespace = this.#namespace(name)
+    if (this.#addresses.has(name)) ip('-n', namespace, 'address', 'flush', 'dev', 'eth0')
+    ip('-n', namespace, 'address', 'add', `${address}/24`, 'dev', 'eth0')
+    this.#addresses.set(name, address)
+    this.#writeNames()
+  }
+
+  /** From now on all hosts also know this host by another name, first with an address where nobody is. */
+  addName(name: string, other: string, former: string): void {
+    this.#former.push(`${former} ${other}`, `${this.#addresses.get(name)} ${other}`)
+    this.#writeNames()
+  }
+
+  /** What a command begins with that is to run on the host. */
+  commandOn(name: string): readonly string[] {
+    return ['ip', 'netns', 'exec', this.#namespace(name)]
+  }
+
+  #namespace(name: string): string {
+    return `${this.#prefix}-${name}`
+  }
+
+  /** In place: processes that run have the file itself. */
+  #writeNames(): void {
+    const lines = ['127.0.0.1 localhost', ...this.#former, ...[...this.#addresses].map(([name, address]) => `${address} ${name}`)]
+    for (const name of this.#names) writeFileSync(`${hostsDirectory(this.#namespace(name))}/hosts`, `${lines.join('\n')}\n`)
+  }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Topics and consumer groups of three nodes, of which one has Kafka off: what clients and operators are told by each.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
+import kafkajs from 'kafkajs'
+import { CREATE_TOPICS } from '../../../../src/protocol/kafka/topic/request/create-topics.ts'
+import { METADATA } from '../../../../src/protocol/kafka/topic/request/metadata.ts'
+import { ConnectorApi, PASSWORD } from '../../connector-api.ts'
+import { ServerProcess } from '../../server-process.ts'
+import { startKafkaCluster } from '../kafka-nodes.ts'
+import { WireClient } from '../wire-client.ts'
+
+const { Kafka, logLevel, Partitioners } = kafkajs
+
+test('a topic is made once, managed from a node without Kafka, and removed from all nodes', async (context) => {
+  const { cluster, kafkaPortOf } = await startKafkaCluster(context, {
+    settings: [`admin.password=${PASSWORD}`],
+    settingsOf: (node) => (node === 3 ? ['kafka.port=0'] : []),
+  })
+  for (const node of cluster.nodes) {
+    const server = cluster.process(node)
+    // The end of the test kills them all; a node that ends by itself says why.
+    void server.exited.then((code) => code === 'SIGKILL' || console.error(`node ${node} ended with ${code}: ${server.stderr.slice(-3000)}`))
+  }
+  const wires = await Promise.all([1, 2].map((node) => WireClient.connect(context, kafkaPortOf(node))))
+  const created = await Promise.all(wires.map((wire) => wire.call(CREATE_TOPICS, { topics: [{ name: 'orders', partitionCount: 3 }] })))
+  assert.ok(created.filter(({ topics }) => topics[0]?.error === 0).length <= 1)
+
+  const kafka = new Kafka({
+    brokers: [`127.0.0.1:${kafkaPortOf(1)}`],
+    logLevel: logLevel.NOTHING,
+    retry: { retries: 20, maxRetryTime: 1000 },
+  })
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, idempotent: true })
+  await producer.connect()
+  context.after(() => producer.disconnect())
+  await producer.send({ topic: 'orders', messages: [0, 0, 0, 1, 2].map((partition) => ({ partition, value: 'v' })) })
+  for (const wire of wires) {
+    const { topics, brokers } = await wire.call(METADATA, { topics: [{ name: 'orders' }] })
+    assert.equal(topics[0]?.partitions.length, 3)
+    for (const { leader } of topics[0]?.partitions ?? []) assert.ok(leader !== 3 && brokers.some(({ nodeId }) => nodeId === leader))
+  }
+
+  const { httpPort } = cluster.process(3)
+  /** Asks again, as an operator would while leaders or coordinators change. */
+  const ctl = async (words: string, wanted: RegExp): Promise<void> => {
+    const settings = [`http_port=${httpPort}`, `admin.password=${PASSWORD}`].flatMap((setting) => ['--set', setting])
+    for (let attempt = 1; ; attempt++) {
+      const command = await ServerProcess.run(['ctl', ...words.split(' '), ...settings])
+      await command.exited
+      if (wanted.test(command.stdout)) return
+      assert.ok(attempt < 10, `${words}: ${command.stdout}${command.stderr}`)
+      await pause(500)
+    }
+  }
+  await ctl('kafka-topics partitions orders', /^ *0 +[123] +[123], ?[123], ?[123] +0 +3 /m)
+  await ctl('kafka-groups reset billing 1 --topic orders', /^orders +0 +1 +3 +2 /m)
+
+  const api = await ConnectorApi.login(httpPort)
+  await api.ask('DELETE', '/kafka/topics/orders')
+  const isEverywhereGone = (logs: string): boolean => !logs.includes('orders') && !logs.includes('missingNodes')
+  while (!isEverywhereGone(JSON.stringify(await api.ask('GET', '/logs')))) await pause(100)
+})
