@@ -26,6 +26,8 @@ export class NodeMemory implements Memory {
   /** `processes`: how many share the machine, each of which counts on its part. */
   constructor(processes = 1) {
     this.machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes
+    // V8 would learn that objects which hold batches live for a while, and make them old at once. Their batches would then wait for a full collection (D-156).
+    setFlagsFromString('--no-allocation-site-pretenuring')
   }
 
   /** The file stays open: Node's own function opens one each time, and throws when the process has no descriptor left. */

@@ -20,7 +20,8 @@ import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { ShardRouter } from '../directory/shard-router.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { Duty } from '../nodes/duty.ts'
-import type { Publisher, PublishOwner } from '../producer/publish.ts'
+import type { PublishOwner } from '../producer/batch-owners.ts'
+import type { Publisher } from '../producer/publish.ts'
 import { DelayedReceipts, type SessionPages } from './delayed-receipts.ts'
 
 export interface DelayedLimits {

@@ -32,7 +32,7 @@ export interface TopicPolicy extends Partial<StoragePolicy>, Partial<OfflineLimi
 
 /** What holds for a topic. */
 export interface TopicRules extends StoragePolicy {
-  readonly messageExpiryMs: number
+  readonly messageExpiryMs: number | undefined
   readonly guard: PayloadGuard | undefined
 }
 
@@ -139,7 +139,7 @@ export class ShardRouter {
       model: own?.model ?? this.#cluster.model,
       offline: isWhole || (own?.offline ?? this.#cluster.offline),
       storeQos0: isWhole || (own?.storeQos0 ?? this.#cluster.storeQos0),
-      messageExpiryMs: own?.messageExpiry ?? Number.POSITIVE_INFINITY,
+      messageExpiryMs: own?.messageExpiry,
       guard: own && this.#guardFor(topic, own),
     }
   }
@@ -188,7 +188,7 @@ class PlacedShard implements Shard {
     return this.#durable
   }
 
-  get messageExpiryMs(): number {
+  get messageExpiryMs(): number | undefined {
     this.#renew()
     return this.#policy.messageExpiryMs
   }

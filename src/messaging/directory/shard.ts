@@ -5,8 +5,8 @@ import type { LogId } from '#contract/client/engine-client'
 /** A topic with its place in the logs. Shared by everyone who publishes to it. The place follows the settings, so it is read at use. */
 export interface Shard {
   readonly topic: string
-  /** Bound of the lifetime of its messages, in ms; Infinity for none. */
-  readonly messageExpiryMs: number
+  /** Bound of the lifetime of its messages, in ms. Undefined for none: V8 would allocate an Infinity for each message. */
+  readonly messageExpiryMs: number | undefined
   /** Looks at its messages before they are published. */
   readonly guard: PayloadGuard | undefined
   /** Log of a message that is not retained. A log of the topic's own is created when it is first asked for, so ask only for a message that will be appended. */

@@ -8,20 +8,13 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
+import { BatchOwners, type PublishOwner } from './batch-owners.ts'
 import { deadLetterOf } from './dead-letter.ts'
 import { Laggards } from './laggards.ts'
 import type { OutgoingMessage } from './outgoing-message.ts'
 import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
 import { TopicTraffic } from './topic-traffic.ts'
-
-/** Who waits for messages to be stored. One object for all messages of a connection. */
-export interface PublishOwner {
-  /** The message that was published under `tag` has this outcome. In the order of publishing for each log, not across logs. */
-  published(tag: number, outcome: AppendOutcome): void
-  /** Of the connection, where its session may go on at another node before this one is done. */
-  readonly publishEpoch?: number
-}
 
 /** Told how long messages took from their arrival until they were stored: `count` of them `delayMs` each. */
 export interface AnswerMeter {
@@ -41,9 +34,7 @@ class Lane {
   readonly log: LogId
   readonly isInMemory: boolean
   readonly builder = new RecordBatchBuilder()
-  /** Parallel to each other, for the records that somebody waits for. */
-  owners: PublishOwner[] = []
-  tags: number[] = []
+  owners = new BatchOwners()
   /** Records that are to be retained, and the bytes of their payloads. */
   retained = 0
   retainedBytes = 0
@@ -136,11 +127,12 @@ export class Publisher {
       this.#append(lane)
       topic = lane.builder.topic(shard.topic)
     }
-    const expires = shard.messageExpiryMs !== Number.POSITIVE_INFINITY
+    const { messageExpiryMs } = shard
+    const expires = messageExpiryMs !== undefined
     const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
     const ofConnection = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
     const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | ofConnection
-    const endsMs = expires ? this.#endOfLife(shard, attributes, expiryMs) : expiryMs
+    const endsMs = expires ? this.#endOfLife(messageExpiryMs, attributes, expiryMs) : expiryMs
     lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, undefined, epoch)
     shard.lastBatch = lane.batch
     if ((attributes & ATTRIBUTE.retain) !== 0) {
@@ -149,10 +141,7 @@ export class Publisher {
       lane.retainedBytes += end - start
       this.#quota?.began(end - start)
     }
-    if (owner !== undefined) {
-      lane.owners.push(owner)
-      lane.tags.push(tag)
-    }
+    if (owner !== undefined) lane.owners.add(owner, tag)
     if (lane.builder.size >= BATCH_BYTES_MAX) this.#append(lane)
     else if (!lane.queued) this.#queue(lane)
     return log
@@ -183,8 +172,8 @@ export class Publisher {
     return this.publish(shard, attributes, publisher, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag)
   }
 
-  #endOfLife(shard: Shard, attributes: number, expiryMs: number): number {
-    const boundMs = this.#clock.realtime() + shard.messageExpiryMs
+  #endOfLife(lifeMsMax: number, attributes: number, expiryMs: number): number {
+    const boundMs = this.#clock.realtime() + lifeMsMax
     return (attributes & ATTRIBUTE.expiry) === 0 ? boundMs : Math.min(expiryMs, boundMs)
   }
 
@@ -220,7 +209,7 @@ export class Publisher {
 
   /** `refusal`: what becomes of the open batch instead of being stored. */
   #append(lane: Lane, refusal?: AppendOutcome): void {
-    const { owners, tags, retained, retainedBytes, retainedWrite, switched } = lane
+    const { owners, retained, retainedBytes, retainedWrite, switched } = lane
     if (this.#laggards.any && this.#laggards.has(lane.log)) lane.builder.keep()
     lane.builder.followsPassed = switched !== undefined
     const number = lane.batch++
@@ -228,8 +217,7 @@ export class Publisher {
     this.traffic.note(batch)
     const bytes = batch.bytes.length
     this.#memory?.noteBulk?.(bytes)
-    lane.owners = []
-    lane.tags = []
+    lane.owners = new BatchOwners()
     lane.switched = undefined
     lane.retained = 0
     lane.retainedBytes = 0
@@ -251,8 +239,8 @@ export class Publisher {
         this.#quota?.settled(retained, retainedBytes)
         this.retainedWrites.settle(retainedWrite)
       }
-      if (owners.length > 0 && outcome.kind === 'appended') this.#answered?.observe(this.#clock.monotonic() - begunMs, owners.length)
-      for (let at = 0; at < owners.length; at++) (owners[at] as PublishOwner).published(tags[at] as number, outcome)
+      if (owners.count > 0 && outcome.kind === 'appended') this.#answered?.observe(this.#clock.monotonic() - begunMs, owners.count)
+      owners.tell(outcome)
       // What gathered meanwhile goes out at once; a lane that is queued goes at the end of its turn anyway. Behind a batch that is not stored it is refused: its publishers send
       // both again, and it must not come first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')

@@ -26,7 +26,7 @@ export class SystemPublisher {
       logFor: () => log,
       retained: log,
       passing: log,
-      messageExpiryMs: Number.POSITIVE_INFINITY,
+      messageExpiryMs: undefined,
       guard: undefined,
       ...UNPUBLISHED,
     }

@@ -70,7 +70,7 @@ describe('shard router', () => {
     }
     const shards = new ShardRouter(store, { ...CLUSTER, model: 'independent' }, [{ filter: 'many/#', model: 'shared', storage: 'segment' }])
     const own = shards.shard('own')
-    assert.equal(own.messageExpiryMs, Number.POSITIVE_INFINITY)
+    assert.equal(own.messageExpiryMs, undefined)
     assert.deepEqual(asked, [])
     own.logFor(0)
     assert.deepEqual(asked, ['memory shared own'])
