@@ -6,6 +6,7 @@ import type { Config } from '#base/config/schema'
 import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
+import { readBorrowed } from '#runtime'
 import { type ClusterTls, checkClusterTls, createClusterGrpc, type GrpcServerOptions, PeerFile } from '#server'
 import type { ClusterParts } from '../compose/member.ts'
 import type { RealPorts } from '../ports.ts'
@@ -31,11 +32,12 @@ export async function openClusterGrpc(ports: RealPorts, config: Config): Promise
   return { server, transport, client, joins, book, bootEpoch: book.bootEpoch }
 }
 
-/** How connections between nodes are protected and bounded. Rejects as `openClusterGrpc` does. */
-export async function linkOptions(files: FileReader, config: Config): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax'>> {
+/** How connections between nodes are protected, bounded and read. Rejects as `openClusterGrpc` does. */
+export async function linkOptions(files: FileReader, config: Config): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax' | 'readBorrowed'>> {
   return {
     protection: { secret: await readClusterSecret(files, config.cluster), tls: await readTls(files, config) },
     messageBytesMax: Math.max(MESSAGE_BYTES_MIN, config.mqtt.maxPacketSize + MESSAGE_BYTES_AROUND),
+    readBorrowed,
   }
 }
 

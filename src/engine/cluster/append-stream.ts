@@ -18,11 +18,17 @@ const REOPEN_MS = 100
 
 type Answer = (answer: LeaderAnswer) => void
 
+interface Unanswered {
+  readonly number: number
+  answer: Answer
+}
+
 export class AppendStream implements DuplexListener {
   readonly #client: RpcClient
   readonly #node: NodeId
   readonly #clock: Clock
-  readonly #unanswered = new Map<LogId, Map<number, Answer>>()
+  /** A few for each log. Not a Map of numbers, in which their batches would grow old (D-837). */
+  readonly #unanswered = new Map<LogId, Unanswered[]>()
   #stream: RpcDuplex | undefined
   #openedAtMs = Number.NEGATIVE_INFINITY
 
@@ -40,10 +46,12 @@ export class AppendStream implements DuplexListener {
     }
     let ofLog = this.#unanswered.get(log)
     if (ofLog === undefined) {
-      ofLog = new Map()
+      ofLog = []
       this.#unanswered.set(log, ofLog)
     }
-    ofLog.set(number.number, answer)
+    const sentBefore = ofLog.find((other) => other.number === number.number)
+    if (sentBefore === undefined) ofLog.push({ number: number.number, answer })
+    else sentBefore.answer = answer
     stream.write(encodeRequest(log, number, batch))
   }
 
@@ -54,10 +62,9 @@ export class AppendStream implements DuplexListener {
 
   onMessage(frame: Buffer): void {
     for (const { log, number, outcome } of decodeAnswers(frame)) {
-      const ofLog = this.#unanswered.get(log)
-      const answer = ofLog?.get(number)
-      ofLog?.delete(number)
-      answer?.(outcome)
+      const ofLog = this.#unanswered.get(log) ?? []
+      const at = ofLog.findIndex((other) => other.number === number)
+      if (at >= 0) ofLog.splice(at, 1)[0]?.answer(outcome)
     }
   }
 
@@ -78,9 +85,9 @@ export class AppendStream implements DuplexListener {
 
   #over(): void {
     this.#stream = undefined
-    const lost = [...this.#unanswered.values()].flatMap((ofLog) => [...ofLog.values()])
+    const lost = [...this.#unanswered.values()].flat()
     this.#unanswered.clear()
-    for (const answer of lost) answer(LOST)
+    for (const { answer } of lost) answer(LOST)
   }
 }
 

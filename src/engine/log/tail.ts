@@ -2,14 +2,13 @@
 // The recent batches of a log in memory. For a log of type rocksdb it always holds what the store does not have yet; for a log of type
 // memory it is all there is. All tails that share a budget give up their oldest batch first, whichever log it belongs to.
 import { assert } from '#base/assert'
+import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
 /** What a batch costs beside its bytes: its objects and topic names. An estimate. */
 const BATCH_OVERHEAD_BYTES = 256
 const TOPIC_OVERHEAD_BYTES = 64
-/** Evicted places at the front of the array are closed up when they are this many and half of it. */
-const CLOSE_UP_COUNT = 256
 
 export interface TailEntry {
   readonly batch: RecordBatch
@@ -81,8 +80,7 @@ export class TailBudget {
 
 export class Tail {
   readonly #budget: TailBudget
-  #entries: (TailEntry | undefined)[] = []
-  #head = 0
+  readonly #entries = new Ring<TailEntry>()
   #first: Position
   #end: Position
   /** Batches that end at or below it are elsewhere too, or need not be kept. */
@@ -117,14 +115,13 @@ export class Tail {
   }
 
   get count(): number {
-    return this.#entries.length - this.#head
+    return this.#entries.size
   }
 
   /** Begins again, empty, at a position read from the store. */
   begin(position: Position): void {
     this.#budget.release(this.#sizeBytes)
-    this.#entries = []
-    this.#head = 0
+    this.#entries.clear()
     this.#sizeBytes = 0
     this.#first = this.#end = this.#storedEnd = position
   }
@@ -153,21 +150,16 @@ export class Tail {
   }
 
   oldestEvictable(): TailEntry | undefined {
-    const oldest = this.#entries[this.#head]
+    const oldest = this.#entries.at(0)
     return oldest !== undefined && oldest.end <= this.#storedEnd ? oldest : undefined
   }
 
   /** Returns the bytes freed. */
   evictOldest(): number {
-    const oldest = this.#entries[this.#head]
+    const oldest = this.#entries.shift()
     assert(oldest !== undefined, 'only a batch that is there is evicted')
-    this.#entries[this.#head++] = undefined
     this.#sizeBytes -= oldest.sizeBytes
     this.#first = this.count === 0 ? this.#end : oldest.end
-    if (this.#head >= CLOSE_UP_COUNT && this.#head * 2 >= this.#entries.length) {
-      this.#entries = this.#entries.slice(this.#head)
-      this.#head = 0
-    }
     return oldest.sizeBytes
   }
 
@@ -181,25 +173,24 @@ export class Tail {
   abandon(): void {
     this.#budget.leave(this)
     this.#budget.release(this.#sizeBytes)
-    this.#entries = []
-    this.#head = 0
+    this.#entries.clear()
     this.#sizeBytes = 0
     this.#first = this.#end
   }
 
   /** Index, for `entry`, of the first batch that ends after `position`; `count` when there is none. */
   locate(position: Position): number {
-    let low = this.#head
-    let high = this.#entries.length
+    let low = 0
+    let high = this.#entries.size
     while (low < high) {
       const middle = (low + high) >>> 1
-      if ((this.#entries[middle] as TailEntry).end <= position) low = middle + 1
+      if ((this.#entries.at(middle) as TailEntry).end <= position) low = middle + 1
       else high = middle
     }
-    return low - this.#head
+    return low
   }
 
   entry(index: number): TailEntry | undefined {
-    return this.#entries[this.#head + index]
+    return this.#entries.at(index)
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A log store of which nothing survives: for groups whose data may be lost with the node, and for tests.
 import { assert, must } from '#base/assert'
+import { Ring } from '#base/collection/ring'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Entry, type GroupId, INDEX_NONE, type LogIndex, type LogStart, type Term } from '../../core/message.ts'
@@ -12,9 +13,8 @@ const ENTRY_OVERHEAD_BYTES = 320
 const costOf = ({ data }: Entry): number => data.length + ENTRY_OVERHEAD_BYTES
 
 class MemoryLog {
-  /** Entries (start.index, last], after `head` slots that are no longer used. */
-  #slots: (Entry | undefined)[] = []
-  #head = 0
+  /** Entries (start.index, last]. */
+  readonly #entries = new Ring<Entry>()
   #startIndex: LogIndex = INDEX_NONE
   #startTerm: Term = 0
   bytes = 0
@@ -24,11 +24,11 @@ class MemoryLog {
   }
 
   get last(): LogIndex {
-    return this.#startIndex + this.#slots.length - this.#head
+    return this.#startIndex + this.#entries.size
   }
 
   entry(index: LogIndex): Entry | undefined {
-    return index > this.#startIndex ? this.#slots[this.#head + index - this.#startIndex - 1] : undefined
+    return this.#entries.at(index - this.#startIndex - 1)
   }
 
   term(index: LogIndex): Term | undefined {
@@ -38,25 +38,18 @@ class MemoryLog {
   /** Discards the entry's index and all after it, then adds the entry (R4). */
   append(entry: Entry): void {
     assert(entry.index > this.#startIndex && entry.index <= this.last + 1, 'entries follow on the log without a gap')
-    while (this.last >= entry.index) this.bytes -= costOf(this.#slots.pop()!)
-    this.#slots.push(entry)
+    while (this.last >= entry.index) this.bytes -= costOf(this.#entries.pop()!)
+    this.#entries.push(entry)
     this.bytes += costOf(entry)
   }
 
   /** A start inside the log, of the same term there, drops the entries up to it; any other replaces the log. */
   setStart(start: LogStart): void {
     assert(start.index >= this.#startIndex, 'the start of a log never goes back')
-    const dropped = this.term(start.index) === start.term ? start.index - this.#startIndex : this.#slots.length - this.#head
-    for (let count = 0; count < dropped; count++) {
-      this.bytes -= costOf(this.#slots[this.#head]!)
-      this.#slots[this.#head++] = undefined
-    }
+    const dropped = this.term(start.index) === start.term ? start.index - this.#startIndex : this.#entries.size
+    for (let count = 0; count < dropped; count++) this.bytes -= costOf(this.#entries.shift()!)
     this.#startIndex = start.index
     this.#startTerm = start.term
-    if (this.#head * 2 > this.#slots.length) {
-      this.#slots = this.#slots.slice(this.#head)
-      this.#head = 0
-    }
   }
 }
 

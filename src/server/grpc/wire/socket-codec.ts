@@ -32,7 +32,7 @@ export function encodeElement(kind: number, bytes: Gathered): Gathered {
   return writer.finish()
 }
 
-/** Finds the elements in what a socket brings. One that lies within a chunk is a slice of it; any other is copied once. */
+/** Finds the elements in what a socket brings. Each is copied once, into memory of its own: chunks are only borrowed, and logs keep entries for long. */
 export class ElementReader {
   readonly #bytesMax: number
   readonly #take: (kind: number, bytes: Buffer) => void
@@ -57,12 +57,9 @@ export class ElementReader {
       if (length > this.#bytesMax)
         return new PlatformError(ERROR_CODES.tooLarge, `a message of ${length} bytes is larger than the ${this.#bytesMax} that nodes take`)
       const end = Math.min(chunk.length, at + length - this.#filled)
-      if (end - at === length) this.#finish(chunk.subarray(at, end))
-      else {
-        this.#bytes ??= Buffer.allocUnsafeSlow(length)
-        this.#filled += chunk.copy(this.#bytes, this.#filled, at, end)
-        if (this.#filled === length) this.#finish(this.#bytes)
-      }
+      this.#bytes ??= Buffer.allocUnsafeSlow(length)
+      this.#filled += chunk.copy(this.#bytes, this.#filled, at, end)
+      if (this.#filled === length) this.#finish(this.#bytes)
       at = end
     }
     return undefined

@@ -20,9 +20,13 @@ const ROOM_BYTES = 4
 /** Room is reported when it is so much, and at each look. */
 const REPORTED_BYTES = WINDOW_BYTES / 4
 
+/** Tells `onData` of all that a socket brings once it is resumed. A chunk is valid only during that call. */
+export type ReadBorrowed = (socket: Socket, onData: (chunk: Buffer) => void) => void
+
 export interface SocketWireOptions {
   /** Of one message, either way. */
   readonly messageBytesMax: number
+  readonly readBorrowed: ReadBorrowed
   /** Makes the failure of a connection that broke. */
   readonly broken: (reason: string) => PlatformError
 }
@@ -48,6 +52,7 @@ export class SocketWire implements CallerWire, ServedWire {
   #isPaused = false
   #hasEnded = false
   #hasOtherEnded = false
+  #hasFailed = false
 
   /** The greeting was said and answered. */
   constructor(socket: Socket, clock: Clock, options: SocketWireOptions) {
@@ -70,7 +75,8 @@ export class SocketWire implements CallerWire, ServedWire {
 
   listen(listener: WireListener): void {
     this.#listener = listener
-    this.#socket.on('data', this.#read).resume()
+    this.#options.readBorrowed(this.#socket, this.#read)
+    this.#socket.resume()
   }
 
   write(message: Gathered, written: () => void): void {
@@ -113,7 +119,8 @@ export class SocketWire implements CallerWire, ServedWire {
   fail(error: PlatformError): void {
     this.#listener = undefined
     this.#say(KIND.failure, encodeOutcome(error))
-    this.#socket.off('data', this.#read).resume().end()
+    this.#hasFailed = true
+    this.#socket.resume().end()
   }
 
   /** All pieces leave in one system call. */
@@ -144,6 +151,7 @@ export class SocketWire implements CallerWire, ServedWire {
   }
 
   readonly #read = (chunk: Buffer): void => {
+    if (this.#hasFailed) return
     this.#silentLooks = 0
     const refusal = this.#reader.add(chunk)
     if (refusal !== undefined) this.#refuse(refusal)

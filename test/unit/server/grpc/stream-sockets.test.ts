@@ -8,7 +8,7 @@ import { it, type TestContext } from 'node:test'
 import { asOneBuffer } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { NodeClock } from '#runtime'
+import { NodeClock, readBorrowed } from '#runtime'
 import { ElementReader, encodeElement, encodeGreeting, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
 import { BenchNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
@@ -114,7 +114,7 @@ for (const [what, bytes, code] of [
   it(`${what} breaks the wire of a reader that pauses`, async (context) => {
     const socket = connect(await listen(context, (writer) => writer.resume().write(bytes)), '127.0.0.1')
     const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
-    const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, broken })
+    const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, readBorrowed, broken })
     context.after(() => wire.cancel())
     wire.pause()
     const error = await new Promise<PlatformError>((onBreak) =>

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// A list that grows at its end and shrinks at either end, in an array that it goes round in. An array that is copied or cut now and then would do, but V8 keeps what
+// an abandoned old array points to until its next full collection: batches that pass through it would grow old (D-156).
+
+/** A power of two, as all capacities. */
+const CAPACITY_MIN = 4
+/** A larger array is halved when less than a quarter of it is used. */
+const CAPACITY_KEPT_MAX = 1024
+
+export class Ring<T> {
+  #slots: (T | undefined)[] = []
+  #head = 0
+  #size = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** Counted from the oldest, which is at 0. Undefined outside of the list. */
+  at(index: number): T | undefined {
+    return index >= 0 && index < this.#size ? this.#slots[this.#slotOf(index)] : undefined
+  }
+
+  push(item: T): void {
+    if (this.#size === this.#slots.length) this.#resize(Math.max(CAPACITY_MIN, 2 * this.#size))
+    this.#slots[this.#slotOf(this.#size++)] = item
+  }
+
+  /** Takes the newest. */
+  pop(): T | undefined {
+    return this.#size === 0 ? undefined : this.#take(this.#slotOf(this.#size - 1))
+  }
+
+  /** Takes the oldest. */
+  shift(): T | undefined {
+    if (this.#size === 0) return undefined
+    const slot = this.#head
+    this.#head = this.#slotOf(1)
+    return this.#take(slot)
+  }
+
+  /** The items [from, to), all of which are in the list. */
+  slice(from: number, to: number): T[] {
+    const items: T[] = []
+    for (let index = from; index < to; index++) items.push(this.#slots[this.#slotOf(index)] as T)
+    return items
+  }
+
+  clear(): void {
+    this.#slots = []
+    this.#head = this.#size = 0
+  }
+
+  #slotOf(index: number): number {
+    return (this.#head + index) & (this.#slots.length - 1)
+  }
+
+  #take(slot: number): T | undefined {
+    const item = this.#slots[slot]
+    this.#slots[slot] = undefined
+    this.#size--
+    const capacity = this.#slots.length
+    if (capacity > CAPACITY_KEPT_MAX && this.#size < capacity / 4) this.#resize(capacity / 2)
+    return item
+  }
+
+  #resize(capacity: number): void {
+    const slots = new Array<T | undefined>(capacity).fill(undefined)
+    for (let index = 0; index < this.#size; index++) slots[index] = this.#slots[this.#slotOf(index)]
+    this.#slots = slots
+    this.#head = 0
+  }
+}
