@@ -33,7 +33,10 @@ export async function openClusterGrpc(ports: RealPorts, config: Config): Promise
 }
 
 /** How connections between nodes are protected, bounded and read. Rejects as `openClusterGrpc` does. */
-export async function linkOptions(files: FileReader, config: Config): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax' | 'readBorrowed'>> {
+export async function linkOptions(
+  files: FileReader,
+  config: Config,
+): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax' | 'readBorrowed'>> {
   return {
     protection: { secret: await readClusterSecret(files, config.cluster), tls: await readTls(files, config) },
     messageBytesMax: Math.max(MESSAGE_BYTES_MIN, config.mqtt.maxPacketSize + MESSAGE_BYTES_AROUND),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How fast one node takes and serves Kafka batches of 64 records of 1 KiB, fsynced: megabytes of records for each second, and for each second of the node's processor
 // time. The second figure means something on a busy machine, too. The batches are made beforehand, so that the clients cost little.
+// The megabytes go in and out twice: from the start of the node on, while Node.js spends seconds on compiling the code, and then again.
 // The node has the MALLOC_ variables with which `npm start` and the image run it.
 //
 //   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--core NUMBER] [--profile DIRECTORY]
@@ -56,8 +57,8 @@ function recordsIn(response: Buffer): number {
   return count
 }
 
-async function consume(client: BulkClient, end: number): Promise<void> {
-  for (let offset = 0; offset < end; ) {
+async function consume(client: BulkClient, first: number, end: number): Promise<void> {
+  for (let offset = first; offset < end; ) {
     const topics = [{ name: TOPIC, partitions: [{ index: 0, offset, bytesMax: PARTITION_BYTES_MAX }] }]
     offset += await client.call(requestFrame(FETCH, { ...FETCH_LIMITS, topics }, FETCH_HEADER), recordsIn)
   }
@@ -77,16 +78,20 @@ async function measureThroughput(context: TestLife, node: KafkaNode, megabytes: 
   const bytes = count * BATCH_RECORDS * RECORD_BYTES
   const producers = await Promise.all(Array.from({ length: PRODUCERS }, () => BulkClient.connect(context, node.kafkaPort)))
   const request = produceRequest(0, batch)
-  let left = count
+  const consumer = await BulkClient.connect(context, node.kafkaPort)
+  let left = 0
   const keepSending = async (client: BulkClient): Promise<void> => {
     while (left-- > 0) await client.call(request, checkStored)
   }
-  const megabytesIn = await rateOf(node, bytes, () =>
-    Promise.all(producers.flatMap((client) => Array.from({ length: UNDER_WAY }, () => keepSending(client)))),
-  )
-  const consumer = await BulkClient.connect(context, node.kafkaPort)
-  const megabytesOut = await rateOf(node, bytes, () => consume(consumer, count * BATCH_RECORDS))
-  print({ codec, batchBytes: batch.length, megabytesIn, megabytesOut })
+  for (const [number, round] of ['from the start', 'again'].entries()) {
+    const first = number * count * BATCH_RECORDS
+    left = count
+    const megabytesIn = await rateOf(node, bytes, () =>
+      Promise.all(producers.flatMap((client) => Array.from({ length: UNDER_WAY }, () => keepSending(client)))),
+    )
+    const megabytesOut = await rateOf(node, bytes, () => consume(consumer, first, first + count * BATCH_RECORDS))
+    print({ round, codec, batchBytes: batch.length, megabytesIn, megabytesOut })
+  }
 }
 
 /** Of all logs of the node: each write is one fsync. */

@@ -16,6 +16,8 @@ import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.
 
 const REQUEST_HEADER_BYTES = 28
 const ANSWER_BYTES = 21
+/** A smaller batch is copied out of its frame: it might hold all the memory that the frame shares with others. */
+const MOVED_BYTES_MIN = 16 * 1024
 
 export interface AppendRequest extends Omit<AppendNumber, 'node'> {
   readonly log: LogId
@@ -55,7 +57,7 @@ export function encodeRequest(log: LogId, { boot, number, lowest }: Omit<AppendN
   return writer.finish()
 }
 
-/** Throws dataDamaged and dataVersion. The batch has memory of its own, with room for the rest of its entry: the log keeps it for long. */
+/** Throws dataDamaged and dataVersion. Takes the frame over. The batch has room for the rest of its entry. */
 export function decodeRequest(frame: Buffer): AppendRequest {
   if (frame.length < REQUEST_HEADER_BYTES) throw damaged()
   return {
@@ -63,8 +65,16 @@ export function decodeRequest(frame: Buffer): AppendRequest {
     boot: readUint64(frame, 4),
     number: readUint64(frame, 12),
     lowest: readUint64(frame, 20),
-    batch: RecordBatch.parse(frame.subarray(REQUEST_HEADER_BYTES)).copy(ENTRY_ROOM_BYTES),
+    batch: batchIn(frame),
   }
+}
+
+/** A large one is moved over the header, which leaves the room behind it. A copy would double the buffers that a leader allocates, and so its collections (D-156). */
+function batchIn(frame: Buffer): RecordBatch {
+  const batch = RecordBatch.parse(frame.subarray(REQUEST_HEADER_BYTES))
+  const { length } = batch.bytes
+  if (length < MOVED_BYTES_MIN) return batch.copy(ENTRY_ROOM_BYTES)
+  return new RecordBatch(frame.copyWithin(0, REQUEST_HEADER_BYTES).subarray(0, length), batch.topics, REQUEST_HEADER_BYTES)
 }
 
 export function encodeAnswers(answers: readonly AppendAnswer[]): Buffer {

@@ -105,6 +105,14 @@ it('elements are found wherever the chunks end', () => {
   }
 })
 
+it('an element stays as it was when its chunk is used again', () => {
+  const found: Buffer[] = []
+  const chunk = element(KIND.message, Buffer.from('an entry'))
+  new ElementReader(MIB, (_kind, content) => found.push(content)).add(chunk)
+  chunk.fill(0)
+  assert.deepEqual(found.map(String), ['an entry'])
+})
+
 for (const [what, bytes, code] of [
   ['a message that is too large', element(KIND.message, Buffer.alloc(MIB + 1)).subarray(0, HEADER_BYTES), ERROR_CODES.tooLarge],
   ['an element of an unknown kind', element(7, Buffer.alloc(0)), ERROR_CODES.invalid],

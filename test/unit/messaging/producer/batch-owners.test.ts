@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { BatchOwners, type PublishOwner } from '../../../../src/messaging/producer/batch-owners.ts'
+
+it('each message is told once and in its order, whether or not its tag follows the one before', () => {
+  const messages = ['a1', 'a2', 'a3', 'b4', 'a5', 'a5', 'a7', 'a6', 'b5', 'b6']
+  const told: string[] = []
+  const ownerOf = (name: string): PublishOwner => ({ published: (tag, { kind }) => told.push(`${name}${tag} ${kind}`) })
+  const [a, b] = [ownerOf('a'), ownerOf('b')]
+  const owners = new BatchOwners()
+  for (const [name, tag] of messages) owners.add(name === 'a' ? a : b, Number(tag))
+  owners.tell({ kind: 'unknown' })
+  assert.equal(owners.count, messages.length)
+  assert.deepEqual(
+    told,
+    messages.map((message) => `${message} unknown`),
+  )
+})
