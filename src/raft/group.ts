@@ -4,16 +4,8 @@ import { assert, must } from '#base/assert'
 import { errorOf, type PlatformError } from '#base/error'
 import { Applier } from './applier.ts'
 import { type ConfChange, membersOf } from './core/conf-change.ts'
-import {
-  type Entry,
-  type GroupId,
-  type LogIndex,
-  NODE_NONE,
-  type NodeId,
-  type SnapshotOffer,
-  TERM_NONE,
-  type Term,
-} from './core/message.ts'
+import type { Entry, GroupId, LogIndex, NodeId, SnapshotOffer, Term } from './core/message.ts'
+import { NODE_NONE, TERM_NONE } from './core/message.ts'
 import { NOT_LEADER, RaftCore } from './core/raft-core.ts'
 import type { Ready } from './core/ready.ts'
 import { EntryLoads } from './group-loads.ts'
@@ -265,6 +257,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     return this.#inFlight
   }
 
+  entriesAhead(): readonly Entry[] {
+    return this.pause.isOn ? [] : this.#restored.entriesAhead()
+  }
+
   written(): void {
     const core = this.#restored
     const ready = must(this.#inFlight, 'only what was collected is written')
@@ -413,7 +409,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   /** After anything that the core was told: sees to what has come of it. */
   #touch(core: RaftCore): void {
     if (!this.#waiting.isEmpty) this.#waiting.admit((data, waiter) => this.#take(core, data, waiter))
-    if (core.hasReady()) this.#options.schedule(this)
+    if (core.hasReady() || core.hasEntriesAhead) this.#options.schedule(this)
     this.#settleReads(core)
     if (this.#peers === undefined) return
     if (core.hasOutput()) this.#peers.link.schedule()

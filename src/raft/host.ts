@@ -47,6 +47,8 @@ export interface RaftHostLimits extends RaftLimits {
   readonly writeBytesMax: number
   /** Proposals of a group that wait until others are finished, before any is refused. */
   readonly waitingBytesMax: number
+  /** Entries of a write during whose sync the next ones are written. */
+  readonly aheadBytesMin: number
   /** Entries of one call of a state machine. */
   readonly applyBytesMax: number
   /** Size of the durable log above which it is reclaimed. */
@@ -85,6 +87,7 @@ const DEFAULT_LIMITS: RaftHostLimits = Object.freeze({
   waitingBytesMax: REFUSING_BYTES,
   readsMax: 1_000_000,
   writeBytesMax: 16 * MEBIBYTE,
+  aheadBytesMin: 128 * 1024,
   applyBytesMax: 4 * MEBIBYTE,
   walBytesMax: 512 * MEBIBYTE,
   memoryLogBytesMax: 4 * MEBIBYTE,
@@ -351,14 +354,14 @@ export class RaftHost implements Component {
   }
 
   #lane(name: string, store: LogStore, bytesMax: number): Lane {
-    const { writeBytesMax } = this.#limits
+    const { writeBytesMax, aheadBytesMin } = this.#limits
     const onWritten = (bytes: number): void => {
       if (this.#hub === undefined) return
       // Entries that come from other nodes, or go there, pass through several buffers.
       this.#ports.memory?.noteBulk?.(bytes)
       if (name !== 'ephemeral') this.#hub.pace.written(bytes)
     }
-    return new Lane(store, this.#ports, { name, bytesMax, writeBytesMax, onWritten, crash: (reason) => this.#crash(reason) })
+    return new Lane(store, this.#ports, { name, bytesMax, writeBytesMax, aheadBytesMin, onWritten, crash: (why) => this.#crash(why) })
   }
 
   #laneOf(kind: StoreKind): Lane {

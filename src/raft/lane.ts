@@ -14,6 +14,7 @@ export interface LaneOptions {
   readonly bytesMax: number
   /** Entries of one write, over all groups; one group more may go over it. */
   readonly writeBytesMax: number
+  readonly aheadBytesMin: number
   /** Told the bytes of entries of each write. */
   readonly onWritten?: ((bytes: number) => void) | undefined
   readonly crash: (reason: Error) => void
@@ -31,7 +32,7 @@ export class Lane {
   #isOpen = false
 
   constructor(store: LogStore, ports: Pick<Ports, 'clock' | 'metrics' | 'logger' | 'probe'>, options: LaneOptions) {
-    const { name, bytesMax, writeBytesMax, crash } = options
+    const { name, bytesMax, writeBytesMax, aheadBytesMin, crash } = options
     this.name = name
     this.store = store
     this.reclaimer = new LogReclaimer(store, ports.logger, ports.probe, { bytesMax, group: (id) => this.groups.get(id), crash })
@@ -39,7 +40,7 @@ export class Lane {
       this.reclaimer.onWritten(bytes)
       options.onWritten?.(bytes)
     }
-    this.pipeline = new WritePipeline(store, ports.clock, ports.metrics, { name, writeBytesMax, onWritten, crash })
+    this.pipeline = new WritePipeline(store, ports.clock, ports.metrics, { name, writeBytesMax, aheadBytesMin, onWritten, crash })
   }
 
   /** Reads the store; all that it has is unclaimed. */

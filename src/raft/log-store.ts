@@ -41,6 +41,11 @@ export interface LogStore {
   open(): Promise<readonly RecoveredGroup[]>
   /** Writes a batch whole or not at all. One call at a time. With `sync`, resolves when it is durable. After a rejection the process must end (R48). */
   write(batch: readonly GroupWrite[], options: { readonly sync: boolean }): Promise<void>
+  /**
+   * While a write is under way: entries that the next write of their groups is going to have, unless they are replaced before. The store may write them at once, and
+   * after a crash it may have them. Absent when there are no files.
+   */
+  writeAhead?(batch: readonly Pick<GroupWrite, 'group' | 'entries'>[]): void
   /** Term of an entry from `start.index` to the last written one; undefined outside. Synchronous: kept in memory. */
   term(group: GroupId, index: LogIndex): Term | undefined
   /** What is stored of a group beside its entries; undefined when it has nothing here. Absent when there are no files. */

@@ -164,9 +164,14 @@ export class RaftLog {
     return this.#window.slice(from, this.#pageEnd(from, last + 1, bytesMax))
   }
 
-  /** The entries to write next. Each is given out once. */
+  /** The entries to write next. */
+  unhanded(): readonly Entry[] {
+    return this.#window.slice(this.#handedIndex + 1, this.#lastIndex + 1)
+  }
+
+  /** The same, each given out once. */
   handOut(): readonly Entry[] {
-    const entries = this.#window.slice(this.#handedIndex + 1, this.#lastIndex + 1)
+    const entries = this.unhanded()
     this.#handedIndex = this.#lastIndex
     return entries
   }

@@ -58,6 +58,8 @@ export class RaftCore {
   readonly #persisted: Persisted
   /** Given out and not yet durable. One at a time, so that writes become durable in the order of the log. */
   #inFlight: Ready | undefined
+  /** The last index that `entriesAhead` has given. */
+  #aheadIndex: LogIndex = 0
 
   constructor(options: RaftCoreOptions) {
     const { node, hardState, start, lastIndex, applied, confEntries, stable, limits, timing, random, skipsAhead = () => false } = options
@@ -320,6 +322,18 @@ export class RaftCore {
     return this.#inFlight === undefined && (this.#hasUnwritten || this.#outbox.hasAfterPersist)
   }
 
+  /** Whether `entriesAhead` has any. */
+  get hasEntriesAhead(): boolean {
+    return this.role === 'leader' && this.#log.hasUnhanded
+  }
+
+  /** Those that the next ready will have, if they may be written before it: only a leader's, whose term, vote and snapshot are durable. */
+  entriesAhead(): readonly Entry[] {
+    const entries = this.hasEntriesAhead ? this.#log.unhanded() : []
+    this.#aheadIndex = entries.at(-1)?.index ?? 0
+    return entries
+  }
+
   /** What to write. The caller owes `advance` for it before it may ask again. */
   ready(): Ready {
     assert(this.#inFlight === undefined, 'a ready is advanced before the next is taken')
@@ -331,9 +345,13 @@ export class RaftCore {
     if (this.role === 'leader' && entries.length > 0)
       this.#outbox.sendAfterPersist(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0))
     const start = this.#persisted.changedStart(log.start)
+    // The commit index alone would be a write before the sync that these entries wait for. It goes with a later one (R5).
+    const isAllAhead = !isBehind && entries.length > 0 && lastIndex === this.#aheadIndex
     this.#inFlight = {
       entries,
-      hardState: this.#persisted.changedHardState({ term: this.term, vote: this.#election.vote, commit: log.commit }),
+      hardState: isAllAhead
+        ? undefined
+        : this.#persisted.changedHardState({ term: this.term, vote: this.#election.vote, commit: log.commit }),
       start,
       snapshot: start === log.installing ? start : undefined,
       mustSync: isBehind || entries.length > 0,

@@ -106,6 +106,8 @@ class BoundedFile implements DiskFile {
   #resting: Promise<void> = Promise.resolve()
   #users = 0
   #isDirty = false
+  /** Writes and truncations that were begun. */
+  #changes = 0
   #staysOpen = false
   #isClosed = false
 
@@ -128,21 +130,20 @@ class BoundedFile implements DiskFile {
   }
 
   write(offset: number, buffers: readonly Buffer[]): Promise<void> {
-    this.#isDirty = true
-    return this.#use((file) => file.write(offset, buffers))
+    return this.#change((file) => file.write(offset, buffers))
   }
 
   /** A write that is under way meanwhile is not covered, so the file stays open unless this was the only thing done with it. */
   sync(): Promise<void> {
+    const changes = this.#changes
     return this.#use(async (file) => {
       await file.sync()
-      if (this.#users === 1) this.#isDirty = false
+      if (this.#users === 1 && this.#changes === changes) this.#isDirty = false
     })
   }
 
   truncate(size: number): Promise<void> {
-    this.#isDirty = true
-    return this.#use((file) => file.truncate(size))
+    return this.#change((file) => file.truncate(size))
   }
 
   async close(): Promise<void> {
@@ -165,6 +166,12 @@ class BoundedFile implements DiskFile {
     const handle = this.#handle
     this.#handle = undefined
     this.#resting = this.#resting.then(async () => (await handle)?.close()).catch(() => undefined)
+  }
+
+  #change(work: (file: DiskFile) => Promise<void>): Promise<void> {
+    this.#isDirty = true
+    this.#changes++
+    return this.#use(work)
   }
 
   async #use<Result>(work: (file: DiskFile) => Promise<Result>): Promise<Result> {

@@ -6,6 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { soon } from '#base/pace/soon'
 import type { Clock } from '#base/port/clock'
 import type { Histogram, Metrics } from '#base/port/metrics'
+import type { Entry } from '../core/message.ts'
 import type { Ready } from '../core/ready.ts'
 import type { GroupWrite, LogStore } from '../log-store.ts'
 
@@ -14,6 +15,8 @@ export interface WritingGroup {
   readonly id: number
   /** What is to be written now; undefined when there is nothing. */
   collect(): Ready | undefined
+  /** Entries that it is going to be collected with next, as far as they may be written before that. */
+  entriesAhead(): readonly Entry[]
   /** What was collected is durable. */
   written(): void
   /** Applies what is committed and settles who waited for it. */
@@ -25,6 +28,8 @@ export interface WritePipelineOptions {
   readonly name: string
   /** A write takes no further group once it has this many bytes of entries. */
   readonly writeBytesMax: number
+  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
+  readonly aheadBytesMin: number
   /** Called with the bytes of entries of each write that is done. */
   readonly onWritten: (bytes: number) => void
   readonly crash: (reason: Error) => void
@@ -49,6 +54,9 @@ export class WritePipeline {
   /** In order of arrival, so that no group waits behind another that keeps coming back. */
   readonly #dirty = new Set<WritingGroup>()
   #state: 'idle' | 'scheduled' | 'writing' | 'halted' = 'idle'
+  /** Of the entries of the last write that was begun. */
+  #writingBytes = 0
+  #isAheadDue = false
   /** What no group collects, to go with the next write. */
   #singles: SingleWrite[] = []
   /** Waits for the write under way. */
@@ -78,6 +86,9 @@ export class WritePipeline {
   schedule(group: WritingGroup): void {
     this.#dirty.add(group)
     this.#wake()
+    if (this.#isAheadDue || !this.#isWritingBulk) return
+    this.#isAheadDue = true
+    this.#clock.endOfTurn(this.#writeAhead)
   }
 
   /** The group is written elsewhere from now on. */
@@ -107,6 +118,25 @@ export class WritePipeline {
     return new Promise((resolve) => {
       this.#stopped = resolve
     })
+  }
+
+  get #isWritingBulk(): boolean {
+    return this.#state === 'writing' && this.#writingBytes >= this.#options.aheadBytesMin && this.#stopped === undefined
+  }
+
+  /** Copying megabytes into a file takes about as long as syncing them, and the disk would be idle meanwhile (D-236). */
+  readonly #writeAhead = (): void => {
+    this.#isAheadDue = false
+    if (!this.#isWritingBulk) return
+    const batch: GroupWrite[] = []
+    let bytes = 0
+    for (const group of this.#dirty) {
+      if (bytes >= this.#options.writeBytesMax) break
+      const entries = group.entriesAhead()
+      if (entries.length > 0) batch.push({ group: group.id, entries })
+      for (const entry of entries) bytes += entry.data.length
+    }
+    this.#store.writeAhead?.(batch)
   }
 
   #wake(): void {
@@ -158,6 +188,7 @@ export class WritePipeline {
     entryCount: number,
   ): void {
     this.#state = 'writing'
+    this.#writingBytes = bytes
     const startedMs = this.#clock.monotonic()
     this.#store
       .write(batch, { sync: mustSync })

@@ -49,6 +49,7 @@ export interface HostSettings {
   readonly trailingBytes: number
   readonly uncommittedBytesMax: number
   readonly writeBytesMax: number
+  readonly aheadBytesMin: number
   readonly applyBytesMax: number
 }
 
@@ -125,6 +126,7 @@ function drawHost(random: SimRandom): HostSettings {
     trailingBytes: random.pick([0, 512, 1 << 22]),
     uncommittedBytesMax: random.pick([1024, 1 << 16, 1 << 25]),
     writeBytesMax: random.pick([1, 512, 1 << 24]),
+    aheadBytesMin: random.stream('ahead').pick([1, 300, 1 << 17]),
     applyBytesMax: random.pick([1, 300, 1 << 22]),
   }
 }

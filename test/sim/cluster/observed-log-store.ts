@@ -38,6 +38,10 @@ export class ObservedLogStore implements LogStore {
     this.#observer.written(durable)
   }
 
+  writeAhead(batch: readonly GroupWrite[]): void {
+    this.#store.writeAhead?.(batch)
+  }
+
   term(group: GroupId, index: LogIndex): Term | undefined {
     return this.#store.term(group, index)
   }

@@ -27,6 +27,7 @@ export function composeEngineProgram(given: Ports, settings: EngineSettings, met
   const host = new RaftHost(ports, stores, {
     nodeId: 1,
     walBytesMax: walBytes,
+    aheadBytesMin: 512,
     uncommittedBytesMax,
     windowBytesMax: 2 * uncommittedBytesMax,
   })

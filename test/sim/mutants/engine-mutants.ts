@@ -113,8 +113,8 @@ const PLANTED: readonly EngineMutant[] = [
     name: 'segments-are-acknowledged-before-their-fsync',
     rule: 'Q1 L14',
     file: 'src/raft/log/file/file-log-store.js',
-    from: 'await this.#append(frame);\n                if (sync)\n',
-    to: "await this.#append(frame);\n                if (sync && this.#directory === 'wal')\n",
+    from: 'if (sync) {',
+    to: "if (sync && this.#directory === 'wal') {",
     seedFirst: 9,
   },
   {

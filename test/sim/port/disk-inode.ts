@@ -17,6 +17,7 @@ export interface DirtyPages {
   readonly size: number
   readonly sizeChanged: boolean
   readonly writes: number
+  readonly truncations: number
 }
 
 export class SimInode {
@@ -28,6 +29,7 @@ export class SimInode {
   /** Smallest size since the last sync: a shrink that is not synced may or may not survive. */
   #sizeLow = 0
   #writes = 0
+  #truncations = 0
 
   get size(): number {
     return this.#cache.size
@@ -52,6 +54,7 @@ export class SimInode {
     const before = this.size
     if (size === before) return
     this.#writes++
+    this.#truncations++
     this.#cache.resize(size)
     this.#sizeLow = Math.min(this.#sizeLow, size)
     this.#sizeChanged = true
@@ -63,7 +66,7 @@ export class SimInode {
   dirty(): DirtyPages {
     const sectors = new Map<number, Buffer>()
     for (const sector of [...this.#dirty.keys()].sort((a, b) => a - b)) sectors.set(sector, Buffer.from(this.#sector(this.#cache, sector)))
-    return { sectors, size: this.size, sizeChanged: this.#sizeChanged, writes: this.#writes }
+    return { sectors, size: this.size, sizeChanged: this.#sizeChanged, writes: this.#writes, truncations: this.#truncations }
   }
 
   /** A sync succeeded. What was written while it ran stays dirty. */
@@ -74,10 +77,8 @@ export class SimInode {
       const writer = this.#dirty.get(sector)
       if (writer !== undefined && writer <= pages.writes) this.#dirty.delete(sector)
     }
-    if (this.#writes === pages.writes) {
-      this.#sizeChanged = false
-      this.#sizeLow = this.size
-    }
+    if (this.#writes === pages.writes) this.#sizeChanged = false
+    if (this.#truncations === pages.truncations) this.#sizeLow = pages.size
   }
 
   /** A sync failed: the pages are called clean though the platter never got them, and go on being read until the power goes (fsyncgate). */

@@ -17,6 +17,8 @@ interface StoredGroup {
 export class FakeLogStore implements LogStore {
   readonly content: Map<GroupId, StoredGroup>
   readonly writes: { readonly batch: readonly GroupWrite[]; readonly sync: boolean }[] = []
+  /** What was offered to be written ahead. */
+  readonly offers: (readonly GroupWrite[])[] = []
   /** Bytes that it says it holds, and who keeps them. */
   held: Omit<LogPressure, 'freedBytes'> = { bytes: 0, holders: [] }
   manual = false
@@ -68,6 +70,10 @@ export class FakeLogStore implements LogStore {
         resolve()
       }
     })
+  }
+
+  writeAhead(batch: readonly GroupWrite[]): void {
+    this.offers.push(batch)
   }
 
   term(group: GroupId, index: LogIndex): Term | undefined {
@@ -251,7 +257,7 @@ export function fakePorts(): FakePorts {
         timers.push(fire)
         return { cancel: () => timers.splice(timers.indexOf(fire), 1) }
       },
-      endOfTurn: () => assert.fail('the host batches by itself'),
+      endOfTurn: (fire) => void setImmediate(fire),
       endOfJob: () => assert.fail('the host batches by itself'),
     },
     metrics: {

@@ -148,6 +148,32 @@ test('a full write leaves the remaining groups to the next one (R9)', async () =
   assert.deepEqual([commandsOf(node, writesBefore), commandsOf(node, writesBefore + 1)], [['first'], ['second']])
 })
 
+test('what is proposed during a large write is offered ahead, and acknowledged only after its own write', async () => {
+  const node = await startNode({ options: { aheadBytesMin: 5 } })
+  const { store, outcomes } = node
+  const offered = (): readonly string[] => store.offers.flat().flatMap(({ entries }) => entries.map(({ data }) => data.toString()))
+  store.manual = true
+  for (const name of ['tiny', 'large']) {
+    propose(node, name)
+    await settled()
+  }
+  store.complete()
+  await settled()
+  assert.deepEqual(offered(), [])
+  propose(node, 'next')
+  await settled()
+  await settled()
+  assert.deepEqual(offered(), ['next'])
+  store.complete()
+  await settled()
+  const last = store.writes.at(-1)
+  assert.deepEqual([commandsOf(node, store.writes.length - 1), last?.batch[0]?.hardState, last?.sync], [['next'], undefined, true])
+  assert.equal(outcomes.told.length, 2)
+  store.complete()
+  await settled()
+  assert.equal(outcomes.told.length, 3)
+})
+
 test('after a write that failed the process ends, and nothing is acknowledged or written any more (R48)', async () => {
   const node = await startNode()
   node.store.manual = true

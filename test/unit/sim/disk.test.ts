@@ -120,7 +120,10 @@ describe(`a power loss (seed ${SEED})`, () => {
     await file.write(100, [Buffer.alloc(100, 2)])
     gate.open()
     await syncing
-    const after = disk.crash(new SimRandom(SEED), 'none').bytes('file')
+    const random = new SimRandom(SEED)
+    for (let loss = 0; loss < 50; loss++)
+      assert.deepEqual(disk.clone({}).crash(random, 'some').bytes('file').subarray(0, 100), Buffer.alloc(100, 1))
+    const after = disk.crash(random, 'none').bytes('file')
     assert.deepEqual(after, Buffer.alloc(100, 1))
   })
 })

@@ -34,6 +34,7 @@ import { recover } from './recover.ts'
 import { scrubSegment } from './scrub.ts'
 import { Segment, segmentAt } from './segment.ts'
 import { copySegments } from './segment-copy.ts'
+import { WrittenAhead } from './written-ahead.ts'
 
 export interface FileLogOptions {
   /** Where the files are, relative to the data directory. */
@@ -68,6 +69,7 @@ export class FileLogStore implements LogStore {
   readonly #indexes: IndexFiles
   readonly #pages = new IndexPages()
   readonly #table = new GroupTable()
+  readonly #ahead = new WrittenAhead((batch) => this.#appendAhead(batch))
   /** Ascending and dense; the last one is written to. */
   #segments: Segment[] = []
   /** Crc of the last header written: the next frame carries it. */
@@ -128,18 +130,40 @@ export class FileLogStore implements LogStore {
 
   write(batch: readonly GroupWrite[], { sync }: { readonly sync: boolean }): Promise<void> {
     return this.#alone(async () => {
-      if (batch.length > 0) {
-        this.#table.check(batch)
-        const frame = encodeFrame(FRAME.batch, batch, this.#table.keeps, undefined, this.#checksumOf)
+      const rest = this.#ahead.onWrite(batch)
+      this.#table.check(rest)
+      const frame = rest.length === 0 ? undefined : this.#encode(rest)
+      if (frame !== undefined) {
         if (this.#isFullFor(frame)) await this.#roll()
         await this.#append(frame)
-        if (sync) await this.#sync()
-        // Not before: entries become readable when they are as durable as they were asked to be.
-        this.#table.apply(frame.head)
         this.#marked = false
-      } else if (sync) await this.#sync()
+      }
+      if (sync) {
+        const synced = this.#sync()
+        this.#ahead.onSyncing()
+        await synced
+      }
+      this.#ahead.onWriteOver()
+      // Not before: entries become readable when they are as durable as they were asked to be.
+      if (frame !== undefined) this.#table.apply(frame.head)
       this.#armIdleTimer()
     })
+  }
+
+  writeAhead(batch: readonly GroupWrite[]): void {
+    this.#ahead.offer(batch)
+  }
+
+  #encode(batch: readonly GroupWrite[]): EncodedFrame {
+    return encodeFrame(FRAME.batch, batch, this.#table.keeps, undefined, this.#checksumOf)
+  }
+
+  /** A new file is begun only by a write that has the files to itself. */
+  #appendAhead(batch: readonly GroupWrite[]): Promise<Buffer> | undefined {
+    const frame = this.#encode(batch)
+    if (this.#failure !== undefined || this.#isFullFor(frame)) return undefined
+    this.#marked = false
+    return this.#append(frame).then(() => frame.head)
   }
 
   term(group: GroupId, index: LogIndex): Term | undefined {
@@ -391,10 +415,10 @@ export class FileLogStore implements LogStore {
   }
 
   async #sync(): Promise<void> {
-    const segment = this.#active
-    if (this.#durable === segment.end) return
-    await segment.file.sync()
-    this.#durable = segment.end
+    const { file, end } = this.#active
+    if (this.#durable === end) return
+    await file.sync()
+    this.#durable = end
   }
 
   /** Appends a frame that shows the frames before it to have been durable, so that damage to the last of them is not taken for a torn write. */
@@ -433,6 +457,7 @@ export class FileLogStore implements LogStore {
       release = resolve
     })
     try {
+      if (!this.#ahead.isSettled) for (const head of await this.#ahead.settle()) this.#table.apply(head)
       return await (takesSlot && this.#slots !== undefined ? this.#slots.changes.run(work) : work())
     } catch (error) {
       this.#failure = error

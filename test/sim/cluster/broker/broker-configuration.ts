@@ -171,6 +171,7 @@ function drawHost(random: SimRandom): HostSettings {
     trailingBytes: random.pick([4096, 1 << 22]),
     uncommittedBytesMax: 1 << 25,
     writeBytesMax: random.pick([4096, 1 << 24]),
+    aheadBytesMin: random.stream('ahead').pick([1, 1 << 17]),
     applyBytesMax: random.pick([4096, 1 << 22]),
   }
 }

@@ -76,6 +76,22 @@ describe('BoundedDisk', () => {
     assert.deepEqual(opened, ['file-0', 'file-1'])
   })
 
+  it('R48: a write that begins and ends during a sync is not covered by it', async () => {
+    let endSync = (): void => {}
+    const gate = new Promise<void>((resolve) => {
+      endSync = resolve
+    })
+    const disk = new CountingDisk({ delay: (operation) => (operation === 'sync' ? gate : undefined) })
+    const file = await new BoundedDisk(disk, 0).open('a', 'create')
+    await file.write(0, [bytes('x')])
+    const syncing = file.sync()
+    await file.write(1, [bytes('y')])
+    endSync()
+    await syncing
+    await settled()
+    assert.equal(disk.openFiles, 1)
+  })
+
   it('R48: a file with writes that are not synced stays open, so that a failed sync is not forgotten', async () => {
     const disk = new CountingDisk()
     const bounded = new BoundedDisk(disk, 0)

@@ -9,13 +9,14 @@ test('a group that begins while others are written is durable only with the next
   const { ports } = fakePorts()
   const store = new FakeLogStore()
   store.manual = true
-  const options = { name: 'durable', writeBytesMax: 1000, onWritten: () => undefined, crash: assert.fail }
+  const options = { name: 'durable', writeBytesMax: 1000, aheadBytesMin: 100, onWritten: () => undefined, crash: assert.fail }
   const pipeline = new WritePipeline(store, ports.clock, ports.metrics, options)
   const hardState = { term: 1, vote: 0, commit: 0 }
   const ready = { entries: [], hardState, snapshot: undefined, mustSync: true, messagesAfterPersist: [] }
   const busy: WritingGroup = {
     id: 1,
     collect: () => ({ ...ready, start: START_NONE, term: 1, lastIndex: 0, lastTerm: 0 }),
+    entriesAhead: () => [],
     written: () => undefined,
     applyCommitted: () => undefined,
   }
