@@ -212,7 +212,8 @@ for (const { storage, log } of [
     const environment = faulty.environment('/none/')
     let server = await ServerProcess.start({ directory, settings, environment, context })
     await subscribeAndLeave(server.port, 'reader', 1)
-    const publishers = ['p0', 'p1'].map((name) => new Publisher(name, { qos: 1, payloadBytes: 1_000 }))
+    // So much is under way that entries are written ahead of their sync (D-236).
+    const publishers = ['p0', 'p1'].map((name) => new Publisher(name, { qos: 1, window: 400, payloadBytes: 1_000 }))
     for (let round = 1; round <= 4; round++) {
       for (const publisher of publishers) await publisher.connect(server.port)
       for (const publisher of publishers) await publisher.untilAcknowledged(round * 3_000)
