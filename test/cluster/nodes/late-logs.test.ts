@@ -42,21 +42,24 @@ async function collect(port: number, clientId: string, count: number): Promise<r
   const { client, connack } = await RawClient.connect(port, clientId, LASTING)
   assert.equal(connack.sessionPresent, true)
   const got: string[] = []
+  // A PUBREL comes when the node has saved the PUBREC. After a kill before that, the message is rightly sent again.
+  const unreleased = new Set<number>()
+  client.onPacket = ({ cmd, messageId = 0 }) => {
+    if (cmd !== 'pubrel') return false
+    unreleased.delete(messageId)
+    client.send({ cmd: 'pubcomp', messageId })
+    return true
+  }
   do {
     for (const { payload, qos, messageId = 0 } of await messagesOf(client)) {
       got.push(payload.toString())
       client.send({ cmd: qos === 2 ? 'pubrec' : 'puback', messageId })
-      if (qos === 2) client.onPacket = (packet) => packet.cmd === 'pubrel' && complete(client, packet.messageId ?? 0)
+      if (qos === 2) unreleased.add(messageId)
     }
-  } while (got.length < count)
+  } while (got.length < count || unreleased.size > 0)
   await client.drain()
   await client.disconnect()
   return got
-}
-
-function complete(client: RawClient, messageId: number): true {
-  client.send({ cmd: 'pubcomp', messageId })
-  return true
 }
 
 for (const storage of ['rocksdb', 'segment'] as const) {
