@@ -47,7 +47,7 @@ export interface RaftHostLimits extends RaftLimits {
   readonly writeBytesMax: number
   /** Proposals of a group that wait until others are finished, before any is refused. */
   readonly waitingBytesMax: number
-  /** Entries of a write during whose sync the next ones are written. */
+  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
   readonly aheadBytesMin: number
   /** Entries of one call of a state machine. */
   readonly applyBytesMax: number

@@ -14,6 +14,7 @@ export interface LaneOptions {
   readonly bytesMax: number
   /** Entries of one write, over all groups; one group more may go over it. */
   readonly writeBytesMax: number
+  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
   readonly aheadBytesMin: number
   /** Told the bytes of entries of each write. */
   readonly onWritten?: ((bytes: number) => void) | undefined

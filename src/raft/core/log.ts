@@ -164,12 +164,12 @@ export class RaftLog {
     return this.#window.slice(from, this.#pageEnd(from, last + 1, bytesMax))
   }
 
-  /** The entries to write next. */
+  /** The entries that nobody was given to write. */
   unhanded(): readonly Entry[] {
     return this.#window.slice(this.#handedIndex + 1, this.#lastIndex + 1)
   }
 
-  /** The same, each given out once. */
+  /** The entries to write next. Each is given out once. */
   handOut(): readonly Entry[] {
     const entries = this.unhanded()
     this.#handedIndex = this.#lastIndex

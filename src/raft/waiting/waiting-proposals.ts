@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Proposals that came while a group had as much unfinished as it may. They go in, in their order, as it gets done with others.
+import { Ring } from '#base/collection/ring'
 import type { ProposalWaiter } from './pending-proposals.ts'
 
 interface WaitingProposal {
@@ -9,9 +10,7 @@ interface WaitingProposal {
 
 export class WaitingProposals {
   readonly #bytesMax: number
-  #waiting: WaitingProposal[] = []
-  /** Those before it have gone in. */
-  #head = 0
+  readonly #waiting = new Ring<WaitingProposal>()
   #bytes = 0
   #admitting = false
 
@@ -20,7 +19,7 @@ export class WaitingProposals {
   }
 
   get isEmpty(): boolean {
-    return this.#head === this.#waiting.length
+    return this.#waiting.size === 0
   }
 
   /** False when too much waits already. */
@@ -36,13 +35,9 @@ export class WaitingProposals {
     // What is taken may call this again.
     if (this.#admitting) return
     this.#admitting = true
-    for (let next = this.#waiting[this.#head]; next !== undefined && take(next.data, next.waiter); next = this.#waiting[this.#head]) {
+    for (let next = this.#waiting.at(0); next !== undefined && take(next.data, next.waiter); next = this.#waiting.at(0)) {
       this.#bytes -= next.data.length
-      this.#head++
-    }
-    if (this.#head * 2 >= this.#waiting.length) {
-      this.#waiting.splice(0, this.#head)
-      this.#head = 0
+      this.#waiting.shift()
     }
     this.#admitting = false
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Entries that go into the file while the write before theirs is being synced (D-236). On the disk they are ordinary frames that are not durable yet. Their own
 // write leaves them out, and its sync covers them.
+import { must } from '#base/assert'
 import type { GroupId, LogIndex, Term } from '../../core/message.ts'
 import type { GroupWrite } from '../../log-store.ts'
 
@@ -86,7 +87,10 @@ export class WrittenAhead {
     this.#offered = []
     const appended = batch.length === 0 ? undefined : this.#append(batch)
     if (appended === undefined) return
-    for (const { group, entries } of batch) for (const { index, term } of entries.slice(-1)) this.#last.set(group, { index, term })
+    for (const { group, entries } of batch) {
+      const { index, term } = must(entries.at(-1), 'only entries are written ahead')
+      this.#last.set(group, { index, term })
+    }
     this.#underWay = appended.then(
       (head) => {
         this.#heads.push(head)
