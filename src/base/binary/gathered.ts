@@ -71,3 +71,14 @@ export function behindHeader(headerBytes: number, bytes: Gathered): GatherWriter
   writer.add(bytes)
   return writer
 }
+
+/** What is left of the buffers after their first `length` bytes. Empty ones are left out. */
+export function withoutPrefix(buffers: readonly Buffer[], length: number): Buffer[] {
+  const rest: Buffer[] = []
+  let skip = length
+  for (const buffer of buffers) {
+    if (buffer.length > skip) rest.push(skip === 0 ? buffer : buffer.subarray(skip))
+    skip = Math.max(0, skip - buffer.length)
+  }
+  return rest
+}

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // One open file.
-import type { promises } from 'node:fs'
+import { type promises, writevSync } from 'node:fs'
+import { byteCountOf, withoutPrefix } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import type { DiskFile } from '#base/port/disk'
 import { fileError } from './file-error.ts'
+import type { LoopWrites } from './loop-writes.ts'
 
 /** Buffers that one system call takes: IOV_MAX of Linux and macOS. */
 const VECTOR_COUNT_MAX = 1024
@@ -14,8 +16,17 @@ export class NodeFile implements DiskFile {
   readonly #handle: promises.FileHandle
   /** Set by the first failed sync. The kernel drops the dirty pages then and reports success the next time (R48), so no later sync may succeed. */
   #failure: PlatformError | undefined
+  readonly #loopWrites: LoopWrites | undefined
+  /** Counts the writes, syncs and truncations that were begun. */
+  #begun = 0
+  /** Those that the thread pool has not finished. They hold locks of the file, for which the loop must not wait. */
+  #underWay = 0
+  /** How long the last sync took. Infinity once anything else has been begun since it began. */
+  #syncMs = Number.POSITIVE_INFINITY
 
-  constructor(path: string, full: string, handle: promises.FileHandle) {
+  /** Without `loopWrites` every write goes through the thread pool. */
+  constructor(path: string, full: string, handle: promises.FileHandle, loopWrites?: LoopWrites) {
+    this.#loopWrites = loopWrites
     this.path = path
     this.#full = full
     this.#handle = handle
@@ -61,32 +72,44 @@ export class NodeFile implements DiskFile {
   }
 
   async write(offset: number, buffers: readonly Buffer[]): Promise<void> {
-    let at = offset
+    const syncMs = this.#syncMs
+    this.#begin()
     try {
-      for (let from = 0; from < buffers.length; from += VECTOR_COUNT_MAX) {
-        at += await this.#writeVector(at, buffers.slice(from, from + VECTOR_COUNT_MAX))
-      }
+      const bytes = byteCountOf(buffers)
+      const taken = buffers.length <= VECTOR_COUNT_MAX ? this.#writeOnLoop(offset, buffers, bytes, syncMs) : 0
+      if (taken < bytes) await this.#writeInPool(offset + taken, withoutPrefix(buffers, taken))
     } catch (cause) {
       throw this.#error('write', cause)
+    } finally {
+      this.#underWay--
     }
   }
 
   async sync(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
+    const number = this.#begin()
+    const clock = this.#loopWrites
+    const beganMs = clock?.now() ?? 0
     try {
       // Writes the size too: POSIX asks of fdatasync all metadata that is needed to read the data back.
       await this.#handle.datasync()
+      if (clock !== undefined && this.#begun === number && this.#underWay === 1) this.#syncMs = clock.now() - beganMs
     } catch (cause) {
       this.#failure = this.#error('sync', cause)
       throw this.#failure
+    } finally {
+      this.#underWay--
     }
   }
 
   async truncate(size: number): Promise<void> {
+    this.#begin()
     try {
       await this.#handle.truncate(size)
     } catch (cause) {
       throw this.#error('truncate', cause)
+    } finally {
+      this.#underWay--
     }
   }
 
@@ -98,9 +121,34 @@ export class NodeFile implements DiskFile {
     }
   }
 
+  /** Returns the number of what is begun. */
+  #begin(): number {
+    this.#syncMs = Number.POSITIVE_INFINITY
+    this.#underWay++
+    return ++this.#begun
+  }
+
+  /** Returns how many bytes were written: none when the write is one for the thread pool. */
+  #writeOnLoop(offset: number, buffers: readonly Buffer[], bytes: number, syncMs: number): number {
+    const loopWrites = this.#loopWrites
+    if (bytes === 0 || loopWrites?.allows(bytes, syncMs) !== true) return 0
+    const beganMs = loopWrites.now()
+    try {
+      return writevSync(this.#handle.fd, buffers, offset)
+    } finally {
+      loopWrites.noteWrite(beganMs)
+    }
+  }
+
+  async #writeInPool(offset: number, buffers: readonly Buffer[]): Promise<void> {
+    let at = offset
+    for (let from = 0; from < buffers.length; from += VECTOR_COUNT_MAX)
+      at += await this.#writeVector(at, buffers.slice(from, from + VECTOR_COUNT_MAX))
+  }
+
   /** Writes all of the buffers; the kernel may take fewer bytes than it is given. Resolves with their length. */
   async #writeVector(offset: number, buffers: Buffer[]): Promise<number> {
-    let rest = withoutPrefix(buffers, 0)
+    let rest = buffers
     let written = 0
     while (rest.length > 0) {
       const { bytesWritten } = await this.#handle.writev(rest, offset + written)
@@ -124,15 +172,4 @@ function cutTo(buffers: readonly Buffer[], length: number): Buffer[] {
     left -= part.length
     return part
   })
-}
-
-/** What is left of the buffers after their first `length` bytes. Empty ones are left out. */
-export function withoutPrefix(buffers: readonly Buffer[], length: number): Buffer[] {
-  const rest: Buffer[] = []
-  let skip = length
-  for (const buffer of buffers) {
-    if (buffer.length > skip) rest.push(skip === 0 ? buffer : buffer.subarray(skip))
-    skip = Math.max(0, skip - buffer.length)
-  }
-  return rest
 }

@@ -6,11 +6,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { AssertionError } from '#base/assert'
+import { withoutPrefix } from '#base/binary/gathered'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { NodeDisk } from '#runtime'
 import { fileError } from '../../../../src/runtime/file/file-error.ts'
-import { NodeFile, withoutPrefix } from '../../../../src/runtime/file/node-file.ts'
+import { NodeFile } from '../../../../src/runtime/file/node-file.ts'
 import { diskSuite } from '../../../suite/disk.ts'
 
 diskSuite('file system', async () => {
