@@ -6,7 +6,7 @@ import type { Config } from '#base/config/schema'
 import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
-import { readBorrowed } from '#runtime'
+import { directSocket } from '#runtime'
 import { type ClusterTls, checkClusterTls, createClusterGrpc, type GrpcServerOptions, PeerFile } from '#server'
 import type { ClusterParts } from '../compose/member.ts'
 import type { RealPorts } from '../ports.ts'
@@ -36,11 +36,11 @@ export async function openClusterGrpc(ports: RealPorts, config: Config): Promise
 export async function linkOptions(
   files: FileReader,
   config: Config,
-): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax' | 'readBorrowed'>> {
+): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax' | 'directSocket'>> {
   return {
     protection: { secret: await readClusterSecret(files, config.cluster), tls: await readTls(files, config) },
     messageBytesMax: Math.max(MESSAGE_BYTES_MIN, config.mqtt.maxPacketSize + MESSAGE_BYTES_AROUND),
-    readBorrowed,
+    directSocket,
   }
 }
 

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { ClusterKvClient, RpcAdminClient, RpcKvClient } from '#meta'
-import { CryptoRandom, NodeClock, readBorrowed } from '#runtime'
+import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { createOperatorClient, type OperatorClient } from '#server'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
 import { pretending, type Release } from './release.ts'
@@ -91,7 +91,7 @@ export class MetaCluster {
     this.#operator = createOperatorClient(
       { clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT },
       { clusterName: 'robustmq', nodeId: 1 },
-      { protection: { secret: SECRET, tls: undefined }, messageBytesMax: 1 << 24, readBorrowed },
+      { protection: { secret: SECRET, tls: undefined }, messageBytesMax: 1 << 24, directSocket },
     )
     this.#meetOperator()
     context.after(() => this.#operator.close())

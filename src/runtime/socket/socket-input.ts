@@ -42,12 +42,6 @@ export function readShared(socket: Socket, reader: SharedReader): void {
   insides._handle.useUserBuffer(SHARED)
 }
 
-/** For a socket of any kind, of which there are few. `onData` must not keep the chunk. */
-export function readBorrowed(socket: Socket, onData: (chunk: Buffer) => void): void {
-  socket.on('data', onData)
-  if (!('encrypted' in socket)) readShared(socket, sharedReader(onData))
-}
-
 /** Unlike `pause` of a socket with `onread`, it goes on listening until a chunk comes: a peer that leaves without another word is noticed. */
 export function pauseSocket(socket: Socket): void {
   Readable.prototype.pause.call(socket)

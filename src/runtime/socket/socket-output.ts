@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is written to a socket and waits for its peer. It is handed to Node in pieces, because Node tells only when all of a write is done: a large message
 // to a slow client would look as if the client took nothing.
-import { writeSync } from 'node:fs'
 import type { Socket } from 'node:net'
+import { descriptorOf, writeAtOnce } from './socket-descriptor.ts'
 
 /** A client that takes 10 KB a second has taken one of these in the shortest time after which it may be given up. */
 const PIECE_BYTES = 64 * 1024
 /** Of sockets that are written to by `writeAll`: their peers fetch megabytes at a time, and each piece is a system call. */
 const BULK_PIECE_BYTES = 1024 * 1024
-
-const NO_DESCRIPTOR = -1
 
 export class SocketOutput {
   readonly #socket: Socket
@@ -33,7 +31,7 @@ export class SocketOutput {
   /** Only while the socket is writable: once it is closed, its descriptor may be another one's. */
   write(bytes: Buffer): void {
     if (this.#waitingBytes === 0 && bytes.length <= PIECE_BYTES && this.#socket.writableLength === 0) {
-      const taken = this.#writeAtOnce(bytes)
+      const taken = writeAtOnce(this.#descriptor, bytes)
       if (taken < bytes.length) this.#socket.write(taken === 0 ? bytes : bytes.subarray(taken))
       return
     }
@@ -68,17 +66,6 @@ export class SocketOutput {
     this.#waitingBytes = 0
   }
 
-  /** Returns how many bytes the system took. It leaves out Node's stream, which would cost a lone message as much as the system call (D-153). */
-  #writeAtOnce(bytes: Buffer): number {
-    if (this.#descriptor === NO_DESCRIPTOR) return 0
-    try {
-      return writeSync(this.#descriptor, bytes, 0, bytes.length, null)
-    } catch {
-      // No room, or the peer is gone: the stream meets the same, and waits or reports it.
-      return 0
-    }
-  }
-
   /** Small buffers leave together: one system call each would be dear. */
   #writePiece(bytesMax: number): void {
     this.#socket.cork()
@@ -102,12 +89,6 @@ export class SocketOutput {
     this.#waiting = this.#waiting.slice(this.#next)
     this.#next = 0
   }
-}
-
-/** Of a socket that carries its bytes as they are; Node has set it not to block. On Windows sockets have none. */
-function descriptorOf(socket: Socket): number {
-  const descriptor = (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd
-  return 'encrypted' in socket || descriptor === undefined || descriptor < 0 ? NO_DESCRIPTOR : descriptor
 }
 
 /** Buffers that are held after they have been written, at most. */

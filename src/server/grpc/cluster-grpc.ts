@@ -50,8 +50,8 @@ export function createClusterGrpc(
   const metrics = new GrpcMetrics(ports.metrics)
   metrics.declareProtocol(() => reception.lowestProtocol())
   const server = new GrpcServer(ports.clock, logger, registry, reception, metrics, certificates, options)
-  const { messageBytesMax, readBorrowed } = options
-  const pool = new GrpcPool({ ...ports, logger }, registry, { protection, messageBytesMax, readBorrowed }, metrics)
+  const { messageBytesMax, directSocket } = options
+  const pool = new GrpcPool({ ...ports, logger }, registry, { protection, messageBytesMax, directSocket }, metrics)
   return {
     server,
     transport: new GrpcTransport(logger, server, reception, pool, metrics),

@@ -64,7 +64,7 @@ export class FrameSender {
     this.#queuedBytes += bytes
     if (this.#stream === undefined || this.#isFlushing) return
     this.#isFlushing = true
-    this.#clock.endOfTurn(() => this.#flush())
+    this.#clock.endOfTurn(this.#flush)
   }
 
   close(): void {
@@ -129,14 +129,13 @@ export class FrameSender {
     return !wasEmpty
   }
 
-  #flush(): void {
+  readonly #flush = (): void => {
     this.#isFlushing = false
     const stream = this.#stream
     while (stream !== undefined && this.#queue.length > 0 && this.#writtenBytes < WRITTEN_BYTES_MAX) {
       const message = encodeFrames(this.#take())
       const bytes = byteCountOf(message)
-      this.#writtenBytes += bytes
-      stream.write(message, () => this.#written(stream, bytes))
+      if (!stream.write(message, () => this.#written(stream, bytes))) this.#writtenBytes += bytes
     }
   }
 

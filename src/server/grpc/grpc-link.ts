@@ -24,7 +24,7 @@ import { GrpcCallerWire } from './wire/grpc-wire.ts'
 import { decodeHello, decodeSealed, encodeHello, type Hello } from './wire/peer-codec.ts'
 import { SOCKETS_PROTOCOL } from './wire/protocol-version.ts'
 import { greet } from './wire/socket-greeting.ts'
-import { type ReadBorrowed, SocketWire } from './wire/socket-wire.ts'
+import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
 import { brokenStream, failureOf, refusalOf } from './wire/status.ts'
 import type { CallerWire } from './wire/wire.ts'
 
@@ -40,7 +40,7 @@ export interface LinkOptions {
   readonly protection: ClusterProtection
   /** Of one message, either way. */
   readonly messageBytesMax: number
-  readonly readBorrowed: ReadBorrowed
+  readonly directSocket: SocketWireOptions['directSocket']
 }
 
 /** Opens a socket to the same process. Resolves with undefined when that does not work. */
@@ -57,7 +57,7 @@ export class GrpcLink {
 
   /** Rejects with `unreachable`, or with `refusedByPeer` whichever side refuses. */
   static async open(ports: LinkPorts, registry: PeerRegistry, to: NodeId, address: string, options: LinkOptions): Promise<GrpcLink> {
-    const { protection, messageBytesMax, readBorrowed } = options
+    const { protection, messageBytesMax, directSocket } = options
     const client = new Client(address, channelCredentials(protection), channelOptions(messageBytesMax, to, protection))
     let isMet = false
     try {
@@ -68,7 +68,7 @@ export class GrpcLink {
       const openSocket: OpenSocket = async (call) => {
         const socket = await greet(ports.clock, { node: to, address: reached, tls: protection.tls }, { ticket, call })
         const broken = (reason: string): PlatformError => brokenStream(to, call, reason)
-        return socket && new SocketWire(socket, ports.clock, { messageBytesMax, readBorrowed, broken })
+        return socket && new SocketWire(socket, ports.clock, { messageBytesMax, directSocket, broken })
       }
       const peer = { nodeId: called.node, bootEpoch: called.boot }
       return new GrpcLink(client, metadata, peer, registry.protocolWith(called) >= SOCKETS_PROTOCOL ? openSocket : undefined)

@@ -22,7 +22,7 @@ import { type PeerRegistry, refusalReasonOf } from './trust/peer-registry.ts'
 import { binary, isNode, type Reception, type Session } from './trust/reception.ts'
 import { GrpcServedWire } from './wire/grpc-wire.ts'
 import { type Greeting, SocketDoor } from './wire/socket-greeting.ts'
-import { type ReadBorrowed, SocketWire } from './wire/socket-wire.ts'
+import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
 import { brokenStream, CallFailure, toldFailure, unauthenticated } from './wire/status.ts'
 import type { ServedWire } from './wire/wire.ts'
 
@@ -33,7 +33,7 @@ export interface GrpcServerOptions {
   readonly protection: ClusterProtection
   /** Of one message, either way. */
   readonly messageBytesMax: number
-  readonly readBorrowed: ReadBorrowed
+  readonly directSocket: SocketWireOptions['directSocket']
   /** Reads the certificates again; undefined for none. Rejects with configInvalid for what cannot be used. */
   readonly readTls?: () => Promise<ClusterTls | undefined>
 }
@@ -197,8 +197,8 @@ export class GrpcServer implements Component, RpcServer {
     this.#metrics.calls.add(1)
     this.#metrics.sockets.add(1)
     const broken = (reason: string): PlatformError => brokenStream(session.peer.nodeId, call, reason)
-    const { messageBytesMax, readBorrowed } = this.#options
-    return (socket) => serve(new SocketWire(socket, this.#clock, { messageBytesMax, readBorrowed, broken }), session)
+    const { messageBytesMax, directSocket } = this.#options
+    return (socket) => serve(new SocketWire(socket, this.#clock, { messageBytesMax, directSocket, broken }), session)
   }
 
   #register(call: string, serve: (call: ServerCall) => void): void {

@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
-import { CryptoRandom, NodeClock, readBorrowed } from '#runtime'
+import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { createClusterGrpc } from '#server'
 
 const MIB = 1024 * 1024
@@ -32,7 +32,7 @@ async function createNode(nodeId: number) {
   const self = { clusterName: 'bench', nodeId, diskId: `disk-${nodeId}`, bootEpoch: 1, address: '' }
   const known = { get: () => undefined, remember: async () => undefined }
   const protection = { secret: '', tls: undefined }
-  const grpc = createClusterGrpc(ports, self, known, { host: '127.0.0.1', port: 0, protection, messageBytesMax: 16 * MIB, readBorrowed })
+  const grpc = createClusterGrpc(ports, self, known, { host: '127.0.0.1', port: 0, protection, messageBytesMax: 16 * MIB, directSocket })
   await grpc.server.start()
   return grpc
 }

@@ -55,7 +55,7 @@ export class DuplexStream implements RpcDuplex {
       onBreak: (error) => this.break(error),
     })
     if (this.#isPaused && !this.#isOver) wire.pause()
-    this.#flush()
+    this.#flushNow()
   }
 
   /** Nothing goes either way any more. */
@@ -152,20 +152,27 @@ export class DuplexStream implements RpcDuplex {
   readonly #flushNow = (): void => {
     this.#isFlushing = false
     this.#flush()
+    this.#tellDrain()
   }
 
   #flush(): void {
-    if (this.#isWriting || this.#wire === undefined) return
-    const message = this.#packer.take()
-    if (message !== undefined) {
-      this.#isWriting = true
-      this.#wire.write(message, this.#onWritten)
-    } else if (this.#isOver) this.#wire.end()
+    while (!this.#isWriting && this.#wire !== undefined) {
+      const message = this.#packer.take()
+      if (message === undefined) {
+        if (this.#isOver) this.#wire.end()
+        return
+      }
+      this.#isWriting = !this.#wire.write(message, this.#onWritten)
+    }
   }
 
   readonly #onWritten = (): void => {
     this.#isWriting = false
     this.#flush()
+    this.#tellDrain()
+  }
+
+  #tellDrain(): void {
     if (!this.#isFull || this.#isOver || this.#packer.bytes > WAITING_BYTES_MAX / 2) return
     this.#isFull = false
     this.#listener?.onDrain()

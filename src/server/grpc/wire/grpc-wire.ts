@@ -23,8 +23,9 @@ class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> imp
     this.call.once('end', () => this.takeListener()?.onEnd())
   }
 
-  write(message: Gathered, written: () => void): void {
+  write(message: Gathered, written: () => void): boolean {
     this.call.write(asOneBuffer(message), (error?: Error | null) => error == null && written())
+    return false
   }
 
   pause(): void {

@@ -3,7 +3,7 @@
 // that wait is the room which the reader reports.
 
 import type { Socket } from 'node:net'
-import { byteCountOf, type Gathered, isOnePiece } from '#base/binary/gathered'
+import { byteCountOf, type Gathered, isOnePiece, withoutPrefix } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import { NO_BYTES } from '../grpc-call.ts'
@@ -20,19 +20,25 @@ const ROOM_BYTES = 4
 /** Room is reported when it is so much, and at each look. */
 const REPORTED_BYTES = WINDOW_BYTES / 4
 
-/** Tells `onData` of all that a socket brings once it is resumed. A chunk is valid only during that call. */
-export type ReadBorrowed = (socket: Socket, onData: (chunk: Buffer) => void) => void
+/** The way to a socket past its stream. */
+export interface DirectSocket {
+  /** Tells `onData` of all that the socket brings once it is resumed. A chunk is valid only during that call. */
+  read(onData: (chunk: Buffer) => void): void
+  /** Returns how many of the bytes have left, behind all that the stream was given. The rest is for the stream. */
+  write(bytes: Gathered): number
+}
 
 export interface SocketWireOptions {
   /** Of one message, either way. */
   readonly messageBytesMax: number
-  readonly readBorrowed: ReadBorrowed
+  readonly directSocket: (socket: Socket) => DirectSocket
   /** Makes the failure of a connection that broke. */
   readonly broken: (reason: string) => PlatformError
 }
 
 export class SocketWire implements CallerWire, ServedWire {
   readonly #socket: Socket
+  readonly #direct: DirectSocket
   readonly #clock: Clock
   readonly #options: SocketWireOptions
   readonly #reader: ElementReader
@@ -57,6 +63,7 @@ export class SocketWire implements CallerWire, ServedWire {
   /** The greeting was said and answered. */
   constructor(socket: Socket, clock: Clock, options: SocketWireOptions) {
     this.#socket = socket
+    this.#direct = options.directSocket(socket)
     this.#clock = clock
     this.#options = options
     this.#reader = new ElementReader(options.messageBytesMax, (kind, bytes) => this.#take(kind, bytes))
@@ -75,18 +82,16 @@ export class SocketWire implements CallerWire, ServedWire {
 
   listen(listener: WireListener): void {
     this.#listener = listener
-    this.#options.readBorrowed(this.#socket, this.#read)
+    this.#direct.read(this.#read)
     this.#socket.resume()
   }
 
-  write(message: Gathered, written: () => void): void {
+  write(message: Gathered, written: () => void): boolean {
     this.#unreportedBytes += byteCountOf(message)
-    const left = (error?: Error | null): void => {
-      if (error != null) return
-      if (this.#unreportedBytes < WINDOW_BYTES) written()
-      else this.#held.push(written)
-    }
-    this.#say(KIND.message, message, left)
+    if (!this.#say(KIND.message, message, written)) return false
+    if (this.#unreportedBytes < WINDOW_BYTES) return true
+    this.#held.push(written)
+    return false
   }
 
   pause(): void {
@@ -123,17 +128,26 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#socket.resume().end()
   }
 
-  /** All pieces leave in one system call. */
-  #say(kind: number, bytes: Gathered, left?: (error?: Error | null) => void): void {
-    const socket = this.#socket
-    if (!socket.writable) return
+  /** True when all of the element has left. Else `written` is called as `write` promises. */
+  #say(kind: number, bytes: Gathered, written?: () => void): boolean {
+    if (!this.#socket.writable) return false
     const element = encodeElement(kind, bytes)
-    if (isOnePiece(element)) {
-      socket.write(element, left)
-      return
+    const taken = this.#direct.write(element)
+    if (taken === byteCountOf(element)) return true
+    this.#giveToStream(withoutPrefix(isOnePiece(element) ? [element] : element, taken), written)
+    return false
+  }
+
+  /** All pieces leave in one system call. */
+  #giveToStream(pieces: readonly Buffer[], written: (() => void) | undefined): void {
+    const left = (error?: Error | null): void => {
+      if (error != null || written === undefined) return
+      if (this.#unreportedBytes < WINDOW_BYTES) written()
+      else this.#held.push(written)
     }
+    const socket = this.#socket
     socket.cork()
-    for (let at = 0; at < element.length; at++) socket.write(element[at] as Buffer, at === element.length - 1 ? left : undefined)
+    for (let at = 0; at < pieces.length; at++) socket.write(pieces[at] as Buffer, at === pieces.length - 1 ? left : undefined)
     socket.uncork()
   }
 

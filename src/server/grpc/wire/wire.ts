@@ -17,8 +17,8 @@ export interface WireListener {
 export interface Wire {
   /** To be called once, in the job that got the wire. The listener is told nothing within a call of the wire, and at most one of `onEnd` and `onBreak`. */
   listen(listener: WireListener): void
-  /** `written` is called when the message has left and the reader has room for more; never, if the wire breaks before. */
-  write(message: Gathered, written: () => void): void
+  /** True when the message has left and the reader has room for more. Else `written` is called once that is so; never, if the wire breaks before. */
+  write(message: Gathered, written: () => void): boolean
   /** No message is told until `resume`. A break is. */
   pause(): void
   resume(): void

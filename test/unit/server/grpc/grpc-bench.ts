@@ -5,7 +5,7 @@ import type { LogFields } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import type { NodeId, PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import { CryptoRandom, NodeClock, readBorrowed } from '#runtime'
+import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { type ClusterProtection, type ClusterTls, createClusterGrpc, type GrpcServer, type KnownPeers } from '#server'
 
 export class RememberedPeers implements KnownPeers {
@@ -115,7 +115,7 @@ export class BenchNode {
     const self = { clusterName, nodeId, diskId, bootEpoch, address: options.address ?? '', numbers: options.numbers ?? new Map() }
     const { port = 0, messageBytesMax = 4 * 1024 * 1024 } = options
     const { readTls } = options
-    const server = { host: '127.0.0.1', port, protection, messageBytesMax, readBorrowed, ...(readTls && { readTls }) }
+    const server = { host: '127.0.0.1', port, protection, messageBytesMax, directSocket, ...(readTls && { readTls }) }
     const grpc = createClusterGrpc(ports, self, this.known, server, options.protocol)
     this.transport = grpc.transport
     this.client = grpc.client

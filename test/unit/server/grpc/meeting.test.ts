@@ -174,7 +174,7 @@ describe('meeting of nodes', () => {
     }
     const ports = { logger, metrics, clock: undefined as never, random: undefined as never, crash: () => undefined }
     const self = { clusterName: 'bench', nodeId: 1, diskId: 'd', bootEpoch: 1, address: '' }
-    const options = { host: '0.0.0.0', port: 0, protection: OPEN, messageBytesMax: 1024, readBorrowed: () => undefined }
+    const options = { host: '0.0.0.0', port: 0, protection: OPEN, messageBytesMax: 1024, directSocket: () => assert.fail('a stream') }
     assert.throws(() => createClusterGrpc(ports, self, node.known, options), /protected by a secret or by certificates/)
   })
 })

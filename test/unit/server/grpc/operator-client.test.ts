@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { CryptoRandom, NodeClock, readBorrowed } from '#runtime'
+import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { type ClusterProtection, createOperatorClient, type OperatorClient } from '#server'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { BenchNode } from './grpc-bench.ts'
@@ -18,7 +18,7 @@ const NOTHING = Buffer.alloc(0)
 
 function operator(context: TestContext, protection: ClusterProtection, ...nodes: readonly BenchNode[]): OperatorClient {
   const ports = { clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT }
-  const client = createOperatorClient(ports, { clusterName: 'bench', nodeId: 1 }, { protection, messageBytesMax: 1 << 20, readBorrowed })
+  const client = createOperatorClient(ports, { clusterName: 'bench', nodeId: 1 }, { protection, messageBytesMax: 1 << 20, directSocket })
   client.setPeers(new Map(nodes.map(({ nodeId, address }) => [nodeId, address])))
   context.after(() => client.close())
   return client

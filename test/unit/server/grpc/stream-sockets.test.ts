@@ -2,13 +2,15 @@
 // Streams on sockets of their own: when they are used, who is let in, and what is read from them.
 
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { it, type TestContext } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { asOneBuffer } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { NodeClock, readBorrowed } from '#runtime'
+import { directSocket, NodeClock } from '#runtime'
 import { ElementReader, encodeElement, encodeGreeting, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
 import { BenchNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
@@ -122,7 +124,7 @@ for (const [what, bytes, code] of [
   it(`${what} breaks the wire of a reader that pauses`, async (context) => {
     const socket = connect(await listen(context, (writer) => writer.resume().write(bytes)), '127.0.0.1')
     const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
-    const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, readBorrowed, broken })
+    const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, directSocket, broken })
     context.after(() => wire.cancel())
     wire.pause()
     const error = await new Promise<PlatformError>((onBreak) =>
@@ -130,3 +132,25 @@ for (const [what, bytes, code] of [
     )
     assert.equal(error.code, code)
   })
+
+it('messages arrive whole and in order when the system takes all of some, part of one and nothing of the next', async (context) => {
+  const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
+  const options = { messageBytesMax: 16 * MIB, directSocket, broken }
+  // The large one is more than the buffers of a socket hold, and nobody reads while it is written.
+  const messages = [Buffer.from('first'), [randomBytes(5000), randomBytes(12 * MIB), randomBytes(7)], Buffer.from('last')]
+  const arrived: Buffer[] = []
+  const port = await listen(context, (socket) =>
+    new SocketWire(socket, new NodeClock(), options).listen({ onMessage: (one) => arrived.push(one), onEnd: () => {}, onBreak: () => {} }),
+  )
+  const socket = connect(port, '127.0.0.1')
+  await once(socket, 'connect')
+  const wire = new SocketWire(socket, new NodeClock(), options)
+  context.after(() => wire.cancel())
+  wire.listen({ onMessage: () => assert.fail('a message'), onEnd: () => {}, onBreak: () => {} })
+  const told: number[] = []
+  const haveLeft = messages.map((message, at) => wire.write(message, () => told.push(at)))
+  assert.deepEqual(haveLeft, [true, false, false])
+  while (arrived.length < 3 || told.length < 2) await nextTurn()
+  assert.deepEqual(told, [1, 2])
+  assert.ok(messages.every((message, at) => asOneBuffer(message).equals(arrived[at] as Buffer)))
+})
