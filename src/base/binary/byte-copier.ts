@@ -1,43 +1,54 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copies payloads, one after the other, mostly between the same two buffers: from a chunk of a socket into a batch, and from a batch into the output of a connection.
-// `Buffer.copy` makes an array for each call, which costs as much as copying 200 bytes. Views copy four bytes a step and make nothing, once they are there.
+// Copies topics and payloads, one after the other, mostly between the same two buffers: from a chunk of a socket into a batch, and from a batch into the output of a connection.
+// `Buffer.copy` makes an array for each call, and each byte that is read from a Buffer costs as much as eight through a view (D-158).
 
 /** Up to this size, copying byte by byte beats `Buffer.copy`. */
-const BY_BYTE_MAX = 48
+const BY_BYTE_MAX = 32
 /** Up to this size, views beat `Buffer.copy`. */
-export const BY_VIEW_MAX = 160
-/** Copies between the same two buffers before views are made of them: lone messages, each from another socket, would not repay them. */
-const COPIES_BEFORE_VIEWS = 6
+export const BY_VIEW_MAX = 288
+/** Uses of the same buffer before a view is made of it: lone messages, each from another socket, would not repay one. */
+const USES_BEFORE_VIEW = 3
 
 const EMPTY: Buffer = Buffer.alloc(0)
 
-export class ByteCopier {
-  #source = EMPTY
-  #target = EMPTY
-  #copies = 0
-  #views: { readonly source: DataView; readonly target: DataView } | undefined
+/** A view of the buffer that is used again and again. Keeps that buffer alive until another one comes. */
+export class RepeatedView {
+  #bytes = EMPTY
+  #uses = 0
+  #view: DataView | undefined
 
-  /** As `copyBytes`. Keeps both buffers alive until the next call, or until `forget`. */
-  copy(target: Buffer, to: number, source: Buffer, start: number, end: number): number {
-    const size = end - start
-    if (size > BY_VIEW_MAX) return copyBytes(target, to, source, start, end)
-    if (source !== this.#source || target !== this.#target) this.#begin(source, target)
-    if (this.#views === undefined) {
-      if (this.#copies++ < COPIES_BEFORE_VIEWS) return copyBytes(target, to, source, start, end)
-      this.#views = { source: viewOf(source), target: viewOf(target) }
+  /** Undefined for the first uses of a buffer. */
+  of(bytes: Buffer): DataView | undefined {
+    if (bytes !== this.#bytes) {
+      this.#bytes = bytes
+      this.#uses = 0
+      this.#view = undefined
     }
-    return copyByViews(this.#views.target, to, this.#views.source, start, end)
+    if (this.#view === undefined && this.#uses++ === USES_BEFORE_VIEW) this.#view = viewOf(bytes)
+    return this.#view
   }
 
   forget(): void {
-    this.#begin(EMPTY, EMPTY)
+    this.of(EMPTY)
+  }
+}
+
+export class ByteCopier {
+  readonly #source = new RepeatedView()
+  readonly #target = new RepeatedView()
+
+  /** As `copyBytes`. Keeps both buffers alive until the next call, or until `forget`. */
+  copy(target: Buffer, to: number, source: Buffer, start: number, end: number): number {
+    if (end - start > BY_VIEW_MAX) return copyBytes(target, to, source, start, end)
+    const sourceView = this.#source.of(source)
+    const targetView = sourceView && this.#target.of(target)
+    if (sourceView === undefined || targetView === undefined) return copyBytes(target, to, source, start, end)
+    return copyByViews(targetView, to, sourceView, start, end)
   }
 
-  #begin(source: Buffer, target: Buffer): void {
-    this.#source = source
-    this.#target = target
-    this.#copies = 0
-    this.#views = undefined
+  forget(): void {
+    this.#source.forget()
+    this.#target.forget()
   }
 }
 
@@ -51,11 +62,19 @@ export function copyBytes(target: Buffer, to: number, source: Buffer, start: num
 
 /** As `copyBytes`, for a caller that has the views, and up to BY_VIEW_MAX bytes. */
 export function copyByViews(target: DataView, to: number, source: DataView, start: number, end: number): number {
-  const size = end - start
-  let at = 0
-  for (; at + 4 <= size; at += 4) target.setInt32(to + at, source.getInt32(start + at, true), true)
-  for (; at < size; at++) target.setUint8(to + at, source.getUint8(start + at))
-  return to + size
+  let from = start
+  let at = to
+  // A double is the widest value that costs no allocation. It keeps its bits unless they stand for NaN: from there on the loop of integers takes over.
+  for (; from + 16 <= end; from += 16, at += 16) {
+    const first = source.getFloat64(from, true)
+    const second = source.getFloat64(from + 8, true)
+    if (Number.isNaN(first) || Number.isNaN(second)) break
+    target.setFloat64(at, first, true)
+    target.setFloat64(at + 8, second, true)
+  }
+  for (; from + 4 <= end; from += 4, at += 4) target.setInt32(at, source.getInt32(from, true), true)
+  for (; from < end; from++, at++) target.setUint8(at, source.getUint8(from))
+  return at
 }
 
 export const viewOf = (bytes: Buffer): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)

@@ -2,8 +2,8 @@
 // Puts batches together; `record-batch` has their grammar. Every message passes through `append` and every lone one through `build`, so both keep away from
 // the methods of Buffer where a loop will do: these check their arguments, and many call into C++.
 import { assert } from '#base/assert'
-import { ByteCopier, copyBytes } from '#base/binary/byte-copier'
-import { getUint16, getUint32, setUint16, setUint32, writeUint64 } from '#base/binary/bytes'
+import { BY_VIEW_MAX, copyBytes, copyByViews, RepeatedView, viewOf } from '#base/binary/byte-copier'
+import { setUint16, writeUint64 } from '#base/binary/bytes'
 import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
 import { PACKED_FIELDS_BYTES, type PackedFields, writePackedFields } from './packed-record.ts'
 import {
@@ -28,6 +28,8 @@ export class RecordBatchBuilder {
   /** Of the batch being built. */
   followsPassed = false
   #bytes: Buffer
+  /** Of `#bytes`. */
+  #view: DataView
   #at = BATCH_HEADER_BYTES
   #recordCount = 0
   #qosMax = 0
@@ -38,10 +40,11 @@ export class RecordBatchBuilder {
   readonly #topicIndex = new Map<string, number>()
   /** The index that was looked up last: the messages of one chunk mostly have one topic. */
   #lastTopic = 0
-  readonly #copier = new ByteCopier()
+  readonly #source = new RepeatedView()
 
   constructor(initialBytes = 4096) {
     this.#bytes = Buffer.allocUnsafe(initialBytes)
+    this.#view = viewOf(this.#bytes)
   }
 
   get recordCount(): number {
@@ -91,16 +94,17 @@ export class RecordBatchBuilder {
     const optional = attributes & ~(ATTRIBUTE.qosMask | ATTRIBUTE.retain)
     const length = RECORD_HEADER_BYTES + payload + (optional === 0 ? 0 : optionalBytes(optional, headers, key))
     const bytes = this.#room(length)
+    const view = this.#view
     let at = this.#at
-    setUint32(bytes, at, length)
-    setUint16(bytes, at + 4, topic)
-    setUint16(bytes, at + 6, attributes)
-    setUint32(bytes, at + 8, delta)
-    setUint32(bytes, at + 12, publisher / 0x1_0000_0000)
-    setUint32(bytes, at + 16, publisher)
+    view.setUint32(at, length)
+    view.setUint32(at + 4, (topic << 16) | attributes)
+    view.setUint32(at + 8, delta)
+    view.setUint32(at + 12, publisher / 0x1_0000_0000)
+    view.setUint32(at + 16, publisher)
     at += RECORD_HEADER_BYTES
     if (optional !== 0) at = writeOptional(bytes, at, optional, expiryMs, sequence, epoch, headers, key)
-    this.#at = this.#copier.copy(bytes, at, source, start, end)
+    const sourceView = payload > BY_VIEW_MAX ? undefined : this.#source.of(source)
+    this.#at = sourceView === undefined ? copyBytes(bytes, at, source, start, end) : copyByViews(view, at, sourceView, start, end)
     this.#note(attributes)
     return this.#recordCount++
   }
@@ -147,13 +151,14 @@ export class RecordBatchBuilder {
     const bytes = this.#room(end - start)
     const last = this.#at + end - start
     source.copy(bytes, this.#at, start, end)
+    const view = this.#view
     for (let at = this.#at; at < last; ) {
-      setUint16(bytes, at + 4, topic)
-      setUint32(bytes, at + 8, getUint32(bytes, at + 8) + shift)
-      this.#note(getUint16(bytes, at + 6))
-      const length = getUint32(bytes, at)
+      view.setUint16(at + 4, topic)
+      view.setUint32(at + 8, view.getUint32(at + 8) + shift)
+      this.#note(view.getUint16(at + 6))
+      const length = view.getUint32(at)
       assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'records that are copied lie one after the other')
-      this.#recordCount += positionsAt(bytes, at)
+      this.#recordCount += positionsAt(view, at)
       at += length
     }
     this.#at = last
@@ -217,7 +222,7 @@ export class RecordBatchBuilder {
   /** Unless they were copied, the bytes now belong to the batch; the next one is expected to be about as large. */
   #reset(copied: boolean): void {
     if (!copied || this.#bytes.length > BUFFER_KEPT_BYTES_MAX)
-      this.#bytes = Buffer.allocUnsafeSlow(Math.max(4096, Math.min(this.#at + (this.#at >>> 2), 1 << 20)))
+      this.#use(Buffer.allocUnsafeSlow(Math.max(4096, Math.min(this.#at + (this.#at >>> 2), 1 << 20))))
     this.#at = BATCH_HEADER_BYTES
     this.#recordCount = 0
     this.#qosMax = 0
@@ -225,16 +230,23 @@ export class RecordBatchBuilder {
     this.followsPassed = false
     this.#topics = []
     if (this.#topicIndex.size > 0) this.#topicIndex.clear()
-    this.#copier.forget()
+    this.#source.forget()
   }
 
   #room(length: number): Buffer {
-    if (this.#at + length > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, this.#at + length + 1024))
-      this.#bytes.copy(larger, 0, 0, this.#at)
-      this.#bytes = larger
-    }
+    if (this.#at + length > this.#bytes.length) this.#grow(length)
     return this.#bytes
+  }
+
+  #grow(length: number): void {
+    const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, this.#at + length + 1024))
+    this.#bytes.copy(larger, 0, 0, this.#at)
+    this.#use(larger)
+  }
+
+  #use(bytes: Buffer): void {
+    this.#bytes = bytes
+    this.#view = viewOf(bytes)
   }
 }
 

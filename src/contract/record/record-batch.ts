@@ -15,6 +15,7 @@
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
 // A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
+import { viewOf } from '#base/binary/byte-copier'
 import { getUint16, getUint32, readUint64, setUint32, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
@@ -47,6 +48,9 @@ export class RecordBatch {
   /** So many bytes behind `bytes`, in the same memory, are used by nobody else. */
   readonly room: number
   #isSealed: boolean
+  #view: DataView | undefined
+  /** Where the length of each topic is. */
+  #topicPlaces: readonly number[] | undefined
 
   /** Wraps bytes known to be good. Bytes from a disk or a peer go through `parse`. */
   constructor(bytes: Buffer, topics: readonly string[], room = 0, isSealed = true) {
@@ -55,6 +59,18 @@ export class RecordBatch {
     this.topics = topics
     this.room = room
     this.#isSealed = isSealed
+  }
+
+  /** Of `bytes`: the fields of records are read through it. */
+  get view(): DataView {
+    this.#view ??= viewOf(this.bytes)
+    return this.#view
+  }
+
+  /** Where a topic is in `bytes`: its length in 16 bits, then its UTF-8. */
+  placeOfTopic(index: number): number {
+    this.#topicPlaces ??= topicPlacesOf(this)
+    return this.#topicPlaces[index] as number
   }
 
   get basePosition(): number {
@@ -178,15 +194,29 @@ function parseTopics(bytes: Buffer): string[] {
   return topics
 }
 
+function topicPlacesOf({ bytes, topics, recordsEnd }: RecordBatch): readonly number[] {
+  const places = [recordsEnd]
+  for (let at = recordsEnd; places.length < topics.length; places.push(at)) at += 2 + getUint16(bytes, at)
+  return places
+}
+
+/** Length of the record that begins at `at` of a batch. Throws dataDamaged on one that cannot be. */
+export function recordLengthAt(view: DataView, at: number, recordsEnd: number): number {
+  const length = at + RECORD_HEADER_BYTES <= recordsEnd ? view.getUint32(at) : 0
+  if (length < RECORD_HEADER_BYTES || at + length > recordsEnd) throw damaged('a record runs past the end of its batch')
+  return length
+}
+
 /** Positions that the record takes which begins at `at`. */
-export const positionsAt = (bytes: Buffer, at: number): number =>
-  (bytes[at + 6] as number) & (ATTRIBUTE.packed >>> 8) ? bytes.readUInt32BE(at + RECORD_HEADER_BYTES) : 1
+export const positionsAt = (view: DataView, at: number): number =>
+  view.getUint16(at + 6) & ATTRIBUTE.packed ? view.getUint32(at + RECORD_HEADER_BYTES) : 1
 
 const damaged = (what: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `record batch: ${what}`)
 
 /** Steps over the records of a batch without allocating; its fields describe the current record. Reused across batches by `reset`. */
 export class RecordCursor {
   #bytes: Buffer = EMPTY
+  #view = NO_VIEW
   #base = 0
   #next = 0
   #end = 0
@@ -214,6 +244,7 @@ export class RecordCursor {
 
   reset(batch: RecordBatch): void {
     this.#bytes = batch.bytes
+    this.#view = batch.view
     this.#base = batch.basePosition
     this.#next = BATCH_HEADER_BYTES
     this.#end = batch.recordsEnd
@@ -236,16 +267,14 @@ export class RecordCursor {
   next(): boolean {
     const at = this.#next
     if (at >= this.#end) return false
-    const bytes = this.#bytes
-    const length = getUint32(bytes, at)
-    if (length < RECORD_HEADER_BYTES || at + length > this.#end) throw damaged('a record runs past the end of its batch')
+    const view = this.#view
+    this.end = this.#next = at + recordLengthAt(view, at, this.#end)
     this.start = at
-    this.end = this.#next = at + length
-    this.topic = getUint16(bytes, at + 4)
-    const attributes = getUint16(bytes, at + 6)
+    this.topic = view.getUint16(at + 4)
+    const attributes = view.getUint16(at + 6)
     this.attributes = attributes
-    this.position = this.#base + getUint32(bytes, at + 8)
-    this.publisher = getUint32(bytes, at + 12) * 0x1_0000_0000 + getUint32(bytes, at + 16)
+    this.position = this.#base + view.getUint32(at + 8)
+    this.publisher = view.getUint32(at + 12) * 0x1_0000_0000 + view.getUint32(at + 16)
     let body = at + RECORD_HEADER_BYTES
     this.count = 1
     this.expiryMs = 0
@@ -293,6 +322,7 @@ export class RecordCursor {
 }
 
 const EMPTY = Buffer.alloc(0)
+export const NO_VIEW = viewOf(EMPTY)
 
 export function ownCopy(bytes: Buffer, size: number, room: number): Buffer {
   const memory = Buffer.allocUnsafeSlow(size + room)

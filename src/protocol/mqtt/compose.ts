@@ -27,7 +27,6 @@ import { WillPublisher } from './presence/will.ts'
 import { FeedTurns } from './retained/feed-turns.ts'
 import { AutoSubscriber } from './topic/auto-subscribe.ts'
 import { TopicRewriter } from './topic/rewrite.ts'
-import { TopicBytes } from './topic/topic-bytes.ts'
 
 /** A context whose settings can be replaced, by the broker only. */
 export type OwnedContext = Omit<BrokerContext, 'config'> & { config: MqttSettings }
@@ -112,7 +111,6 @@ export function composeBroker(
     propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
     outgoingPublish: new OutgoingPublish(),
     spareBuffers: new SpareBuffers(),
-    topicBytes: new TopicBytes(),
   }
   return { context, operation, cluster }
 }

@@ -13,7 +13,6 @@ import type { WillPublisher } from './presence/will.ts'
 import type { FeedTurns } from './retained/feed-turns.ts'
 import type { AutoSubscriber } from './topic/auto-subscribe.ts'
 import type { TopicRewriter } from './topic/rewrite.ts'
-import type { TopicBytes } from './topic/topic-bytes.ts'
 
 /** The settings of MQTT, and those of other sections that its rules depend on. */
 export type MqttSettings = Config['mqtt'] & {
@@ -43,7 +42,6 @@ export interface BrokerContext extends SharedParts {
   /** Used again for every message that is sent. */
   readonly outgoingPublish: OutgoingPublish
   readonly spareBuffers: SpareBuffers
-  readonly topicBytes: TopicBytes
 }
 
 /** Every key carries a tenant; there is one so far. */

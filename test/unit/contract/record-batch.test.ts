@@ -4,7 +4,8 @@ import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { ATTRIBUTE, BATCH_TOPICS_MAX, KEY_BYTES_MAX, RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { ATTRIBUTE, BATCH_HEADER_BYTES, BATCH_TOPICS_MAX, KEY_BYTES_MAX, RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { SpanCursor } from '#contract/record/span-cursor'
 
 const NO_HEADERS = Buffer.alloc(0)
 
@@ -171,5 +172,26 @@ test('D-407: a batch for a log in memory equals any other once it is sealed, als
     assert.deepEqual(RecordBatch.parse(fleeting.seal().bytes).topics, ['a', 'größe', '温度', 'b'])
     fleeting.markPassed()
     assert.equal(RecordBatch.parse(fleeting.seal().bytes).isPassed, true)
+  }
+})
+
+test('each topic is found in the bytes of its batch, behind its length', () => {
+  for (const batch of [sample(), RecordBatch.parse(sample().bytes)]) {
+    const textAt = (at: number): string => batch.bytes.toString('utf8', at + 2, at + 2 + batch.bytes.readUInt16BE(at))
+    assert.deepEqual([textAt(batch.placeOfTopic(1)), textAt(batch.placeOfTopic(0))], ['ü/b', 'a/b'])
+  }
+})
+
+test('a cursor reports as damage the few bytes that a wrong length leaves at the end of the records', () => {
+  const builder = new RecordBatchBuilder()
+  builder.append(builder.topic(''), 0, 0, 0, -1, NO_HEADERS, Buffer.alloc(10), 0, 10)
+  const batch = builder.build()
+  batch.bytes.writeUInt32BE(29, BATCH_HEADER_BYTES)
+  for (const cursor of [new RecordCursor(), new SpanCursor()]) {
+    cursor.reset(batch)
+    assert.throws(
+      () => cursor.next() && cursor.next(),
+      (error: unknown) => isPlatformError(error, ERROR_CODES.dataDamaged),
+    )
   }
 })

@@ -121,7 +121,7 @@ export class BatchAssembly {
       const attributes = view.getUint16(at + RECORD_AT.attributes)
       content.attributes |= attributes
       content.qosMax = Math.max(content.qosMax, attributes & ATTRIBUTE.qosMask)
-      content.recordCount += positionsAt(target.bytes, at)
+      content.recordCount += positionsAt(target.view, at)
       at += length
     }
     writeBatchHeader(target.bytes, content, at)

@@ -60,7 +60,7 @@ export class PageBuilder {
         const timeMs = band.timeMs + (source.cell.timesMs[index] as number)
         if (!this.#assembly.takes(timeMs)) yield* this.#closeBatch()
         this.#assembly.add(source, start, timeMs)
-        takenTo = this.#base + delta + positionsAt(source.cell.bytes, start)
+        takenTo = this.#base + delta + positionsAt(source.cell.view, start)
       }
       yield
     }
@@ -84,7 +84,7 @@ export class PageBuilder {
       const timeMs = band.timeMs + (cell.timesMs[index] as number)
       if (!this.#assembly.takes(timeMs)) return 'batch-full'
       this.#bytes += this.#assembly.add(source, start, timeMs)
-      this.#positionCount += positionsAt(cell.bytes, start)
+      this.#positionCount += positionsAt(cell.view, start)
     }
     return 'band-ended'
   }
@@ -153,7 +153,7 @@ class CellMerge {
   }
 }
 
-function firstEndingAfter({ deltas, starts, bytes }: Cell, delta: number): number {
+function firstEndingAfter({ deltas, starts, view }: Cell, delta: number): number {
   const index = lastUpTo(deltas, delta)
-  return index >= 0 && (deltas[index] as number) + positionsAt(bytes, starts[index] as number) > delta ? index : index + 1
+  return index >= 0 && (deltas[index] as number) + positionsAt(view, starts[index] as number) > delta ? index : index + 1
 }

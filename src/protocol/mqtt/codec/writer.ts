@@ -14,8 +14,10 @@ const OFFSET_NAME = Buffer.from('offset')
 
 /** A PUBLISH to be written. Meant to be used again: set what differs. Properties count for MQTT 5 only. */
 export class OutgoingPublish {
-  /** UTF-8. Empty when the alias alone names the topic. */
-  topic: Buffer = EMPTY
+  /** UTF-8: `topicBytes[topicStart, topicEnd)`. Empty when the alias alone names the topic. */
+  topicBytes: Buffer = EMPTY
+  topicStart = 0
+  topicEnd = 0
   qos = 0
   dup = false
   retain = false
@@ -37,6 +39,16 @@ export class OutgoingPublish {
   payload: Buffer = EMPTY
   payloadStart = 0
   payloadEnd = 0
+
+  get topic(): Buffer {
+    return this.topicBytes.subarray(this.topicStart, this.topicEnd)
+  }
+
+  set topic(topic: Buffer) {
+    this.topicBytes = topic
+    this.topicStart = 0
+    this.topicEnd = topic.length
+  }
 }
 
 /** A PUBLISH encoded once for many receivers. The bytes must not be changed. */
@@ -60,7 +72,7 @@ export class PacketWriter {
   #bytes: Buffer = EMPTY
   #at = 0
   #expected = TURN_SIZE_MIN
-  /** Of payloads, in a turn that has many. */
+  /** Of topics and payloads, in a turn that has many. */
   #copier: ByteCopier | undefined
   readonly #spares: SpareBuffers | undefined
 
@@ -139,15 +151,16 @@ export class PacketWriter {
   }
 
   #room(size: number): Buffer {
-    const needed = this.#at + size
-    if (needed > this.#bytes.length) {
-      const room = Math.max(this.#expected, 2 * this.#at, needed)
-      const larger = this.#spares?.take(room) ?? Buffer.allocUnsafe(room)
-      if (this.#at > 0) this.#bytes.copy(larger, 0, 0, this.#at)
-      this.#spares?.give(this.#bytes)
-      this.#bytes = larger
-    }
+    if (this.#at + size > this.#bytes.length) this.#grow(this.#at + size)
     return this.#bytes
+  }
+
+  #grow(needed: number): void {
+    const room = Math.max(this.#expected, 2 * this.#at, needed)
+    const larger = this.#spares?.take(room) ?? Buffer.allocUnsafe(room)
+    if (this.#at > 0) this.#bytes.copy(larger, 0, 0, this.#at)
+    this.#spares?.give(this.#bytes)
+    this.#bytes = larger
   }
 }
 
@@ -159,7 +172,7 @@ export function encodePublish(version: ProtocolVersion, publish: OutgoingPublish
   const headerSize = 1 + variableIntegerSize(length)
   const bytes = Buffer.allocUnsafe(headerSize + length)
   writePublish(bytes, 0, publish, length, properties)
-  return { bytes, packetIdAt: publish.qos === 0 ? 0 : headerSize + 2 + publish.topic.length }
+  return { bytes, packetIdAt: publish.qos === 0 ? 0 : headerSize + 2 + publish.topicEnd - publish.topicStart }
 }
 
 /** Length of the properties without their own length. */
@@ -176,7 +189,7 @@ function propertiesLength(publish: OutgoingPublish): number {
 /** `properties` is their length; -1 in 3.x, where there is not even a length. */
 function remainingLength(publish: OutgoingPublish, properties: number): number {
   const section = properties < 0 ? 0 : variableIntegerSize(properties) + properties
-  return 2 + publish.topic.length + (publish.qos === 0 ? 0 : 2) + section + publish.payloadEnd - publish.payloadStart
+  return 2 + publish.topicEnd - publish.topicStart + (publish.qos === 0 ? 0 : 2) + section + publish.payloadEnd - publish.payloadStart
 }
 
 function writePublish(
@@ -187,13 +200,13 @@ function writePublish(
   properties: number,
   copier?: ByteCopier,
 ): number {
-  const { topic, qos, payload, payloadStart, payloadEnd } = publish
+  const { topicBytes, topicStart, topicEnd, qos, payload, payloadStart, payloadEnd } = publish
   let at = from
   bytes[at++] = (PACKET.publish << 4) | (publish.dup ? 0x08 : 0) | (qos << 1) | (publish.retain ? 0x01 : 0)
   at = writeVariableInteger(bytes, length, at)
-  bytes[at++] = topic.length >>> 8
-  bytes[at++] = topic.length
-  at = copyBytes(bytes, at, topic, 0, topic.length)
+  bytes[at++] = (topicEnd - topicStart) >>> 8
+  bytes[at++] = topicEnd - topicStart
+  at = copier?.copy(bytes, at, topicBytes, topicStart, topicEnd) ?? copyBytes(bytes, at, topicBytes, topicStart, topicEnd)
   if (qos !== 0) {
     bytes[at++] = publish.packetId >>> 8
     bytes[at++] = publish.packetId

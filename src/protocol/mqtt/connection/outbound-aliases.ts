@@ -4,7 +4,6 @@ import type { OutgoingPublish } from '../codec/index.ts'
 
 /** Aliases that one connection may cost memory for, however many the client allows. */
 const ALIASES_MAX = 256
-const BY_ALIAS = Buffer.alloc(0)
 
 export class OutboundAliases {
   readonly #limit: number
@@ -23,7 +22,7 @@ export class OutboundAliases {
     const known = this.#aliases.get(topic)
     if (known !== undefined) {
       publish.topicAlias = known
-      publish.topic = BY_ALIAS
+      publish.topicEnd = publish.topicStart
     } else if (this.#aliases.size < this.#limit) {
       publish.topicAlias = this.#aliases.size + 1
       this.#fresh = topic

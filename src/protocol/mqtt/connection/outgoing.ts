@@ -143,7 +143,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     const publish = this.#fromRecord(batch, cursor, qos, packetId, duplicate, retain, identifiers, offset)
     if (this.#queuedBytes > ROOMY_BYTES_MAX && !this.#slow) this.#context.backpressure.relieve(this, cursor.publisher)
     // The buffer of a turn is not grown for large messages: each step would be a copy, and the old one garbage.
-    if (this.#writer.size + publish.topic.length + cursor.end - cursor.headersStart + HEAD_BYTES > TURN_BYTES_MAX) this.#hand()
+    const size = HEAD_BYTES + publish.topicEnd - publish.topicStart + cursor.end - cursor.headersStart
+    if (this.#writer.size + size > TURN_BYTES_MAX) this.#hand()
     const aliases = this.#aliases
     aliases?.apply(publish, batch.topics[cursor.topic] as string)
     if (!this.#writer.publish(this.#version, publish, this.#sizeMax)) return this.#tooLarge()
@@ -169,7 +170,6 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
 
   encodeRetained(message: RetainedMessage, qos: number, packetId: number, identifiers: readonly number[]): Buffer | undefined {
     const publish = this.#context.outgoingPublish
-    // Retained messages come once for each topic: remembering them would only push others out.
     publish.topic = Buffer.from(message.topic)
     publish.qos = qos
     publish.packetId = packetId
@@ -204,7 +204,10 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     offset: number,
   ): OutgoingPublish {
     const publish = this.#context.outgoingPublish
-    publish.topic = this.#context.topicBytes.of(batch.topics[cursor.topic] as string)
+    const topicPlace = batch.placeOfTopic(cursor.topic)
+    publish.topicBytes = batch.bytes
+    publish.topicStart = topicPlace + 2
+    publish.topicEnd = topicPlace + 2 + batch.view.getUint16(topicPlace)
     publish.qos = qos
     publish.packetId = packetId
     publish.dup = duplicate

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ByteCopier } from '#base/binary/byte-copier'
+import { ByteCopier, copyByViews, viewOf } from '#base/binary/byte-copier'
 
 /** In the middle of its memory, at an odd place, as buffers of a pool are. */
 const bufferOf = (byteAt: (at: number) => number): Buffer =>
@@ -26,4 +26,20 @@ test('copies of every size change the bytes that they name and no others, whethe
       assert.deepEqual(target, expected)
     }
   }
+})
+
+test('bytes that would be a NaN, a negative zero or an infinity as a double are copied as they are, also by optimized code', () => {
+  const doubles = ['010000000000f07f', 'fffff7fffffff7ff', 'efbeadde0000f8ff', '0000000000000080', '000000000000f0ff', '0100000000000000']
+  const target = Buffer.alloc(64)
+  for (const double of doubles)
+    for (let at = 0; at <= 56; at += 8) {
+      const source = Buffer.alloc(64, 'payload ')
+      source.write(double, at, 'hex')
+      const [from, to] = [viewOf(source), viewOf(target)]
+      for (let round = 0; round < 20_000; round++) {
+        target[at] = 0xee
+        copyByViews(to, 0, from, 0, 64)
+        if (round % 1000 === 0) assert.deepEqual(target, source)
+      }
+    }
 })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The topic of a connection's last PUBLISH. Clients repeat themselves: equal bytes need no second check and no second string.
+import { RepeatedView } from '#base/binary/byte-copier'
 import { PROBLEM, type ProtocolProblem } from '../problem.ts'
 import { type TopicLimits, topicProblem } from '../text.ts'
 
@@ -15,6 +16,8 @@ export class TopicCache {
   #size = 0
   /** Made when it is asked for; undefined before. */
   #text: string | undefined
+  readonly #cached = new RepeatedView()
+  readonly #chunk = new RepeatedView()
 
   constructor(limits: TopicLimits) {
     this.#limits = limits
@@ -43,9 +46,13 @@ export class TopicCache {
 
   #holds(bytes: Buffer, start: number): boolean {
     const cached = this.#bytes
-    const size = this.#size
+    const chunkView = this.#chunk.of(bytes)
+    const cachedView = chunkView && this.#cached.of(cached)
     // From the end: topics of one client differ there.
-    for (let at = size - 1; at >= 0; at--) if (cached[at] !== bytes[start + at]) return false
-    return size > 0
+    let left = this.#size
+    if (chunkView !== undefined && cachedView !== undefined)
+      for (; left >= 4; left -= 4) if (cachedView.getInt32(left - 4, true) !== chunkView.getInt32(start + left - 4, true)) return false
+    for (; left > 0; left--) if (cached[left - 1] !== bytes[start + left - 1]) return false
+    return this.#size > 0
   }
 }

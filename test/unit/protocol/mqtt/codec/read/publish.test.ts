@@ -214,3 +214,14 @@ test('An alias between two publishes of one topic leaves the topic as it was', (
     [0, 1, 0],
   )
 })
+
+test('Within one chunk, a topic that differs from the ones before in any single byte is another topic', () => {
+  const usual = 'plant/7/line/12/meter'
+  const topics = [...usual].flatMap((_, at) => [...Array(10).fill(usual), `${usual.slice(0, at)}X${usual.slice(at + 1)}`])
+  const recorder = connected(4)
+  recorder.reader.push(bytesOf(topics.map((topic) => packet(0x30, text(topic))).join('')))
+  assert.deepEqual(
+    recorder.calls.map((call) => published(call).topic),
+    topics,
+  )
+})
