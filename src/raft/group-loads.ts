@@ -9,7 +9,7 @@ import type { ReadLog } from './log-store.ts'
 /** Entries of one message to a learner. What clients write waits behind it, in the loops of both nodes and for the disk. */
 const PIECE_BYTES = 256 * 1024
 
-type LoadOptions = Pick<GroupOptions, 'id' | 'limits' | 'link' | 'crash'>
+type LoadOptions = Pick<GroupOptions, 'id' | 'limits' | 'link' | 'onLoaded' | 'crash'>
 
 export class EntryLoads {
   readonly #store: ReadLog
@@ -32,7 +32,7 @@ export class EntryLoads {
 
   /** A voter that is behind gets its entries at once, since the next failure may need it. A learner gets them at a pace. */
   begin(core: RaftCore, { to, from, end }: EntryLoad): void {
-    const { id, limits, link, crash } = this.#options
+    const { id, limits, link, onLoaded, crash } = this.#options
     const isPaced = link !== undefined && !hasVote(core.conf, to)
     this.#count++
     this.#store
@@ -40,13 +40,14 @@ export class EntryLoads {
       .then(
         (entries) => {
           this.#count--
+          const bytes = entries.reduce((sum, { data }) => sum + data.length, 0)
+          onLoaded(bytes)
           const send = (): void => {
             if (this.#applier.isHalted) return
             core.loaded(to, entries)
             this.#loaded(core)
           }
           if (!isPaced) return send()
-          const bytes = entries.reduce((sum, { data }) => sum + data.length, 0)
           link.pace({ to, bytes, senders: core.conf.voters.length, send })
           // A group that is stopping waits for the store to be idle, not for the pace.
           if (!this.#applier.isHalted) this.#loaded(core)

@@ -24,6 +24,8 @@ export interface GroupOptions {
   /** The group has something to write. */
   readonly schedule: (group: WritingGroup) => void
   readonly onRefused: () => void
+  /** So many bytes of entries were read from the log for a replica that is behind. */
+  readonly onLoaded: (bytes: number) => void
   /** Another leader is known than before, or none. */
   readonly onLeader: (leader: NodeId, term: Term) => void
   /** That replica has lost what it had acknowledged: it counts for nothing while this one leads (R46). */

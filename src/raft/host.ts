@@ -5,23 +5,31 @@ import { assert, must } from '#base/assert'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { REFUSING_BYTES } from '#base/pace/write-budget'
 import type { Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { PeerTransport } from '#base/port/peer-transport'
-import type { Ports } from '#base/port/ports'
 import { replacementOf } from '#base/replacement'
 import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
-import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
+import type { RaftTiming } from './core/raft-core.ts'
 import { GroupDriver } from './group.ts'
 import { GroupHome } from './home/group-home.ts'
 import { GroupHomes } from './home/group-homes.ts'
+import {
+  type CreateGroupOptions,
+  DEFAULT_LIMITS,
+  type RaftHostLimits,
+  type RaftHostOptions,
+  type RaftHostPorts,
+  type RaftHostStores,
+  type StoreKind,
+  TICK_MS,
+  TIMING,
+} from './host-options.ts'
 import { Lane } from './lane.ts'
 import { type AddedGroup, type AddGroupOptions, type GroupMembers, LateGroups } from './late-groups.ts'
 import type { GroupWrite, LogDamage, LogScrub, LogStore, Pace, RecoveredGroup } from './log-store.ts'
 import { isLoss, recordLoss } from './member/amnesia.ts'
-import type { FollowerRoom } from './peer/intake.ts'
 import { PeerHub } from './peer/peer-hub.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { beginLogAt, bootstrapWrite, checkFits, newGroup, newReplicatedGroup } from './restore.ts'
@@ -29,76 +37,6 @@ import type { StateMachine } from './state-machine.ts'
 import { copyAtOnce, type NodeCopy } from './writing/held-logs.ts'
 import { registerLogGauges } from './writing/log-gauges.ts'
 
-export type RaftHostPorts = Pick<Ports, 'clock' | 'metrics' | 'logger' | 'crash' | 'probe' | 'random' | 'disk'> &
-  Partial<Pick<Ports, 'memory'>>
-
-/** 'durable': acknowledged only after an fsync. 'retained': the same, and kept until its state machines give it up. 'ephemeral': lost when the process ends. */
-export type StoreKind = 'durable' | 'retained' | 'ephemeral'
-
-export interface RaftHostStores {
-  readonly durable: LogStore
-  /** Needed only by a node that has groups of the kind, and so is `ephemeral`. */
-  readonly retained?: LogStore
-  readonly ephemeral?: LogStore
-}
-
-export interface RaftHostLimits extends RaftLimits {
-  /** Entries of one write of the log, over all groups; one group more may go over it. */
-  readonly writeBytesMax: number
-  /** Proposals of a group that wait until others are finished, before any is refused. */
-  readonly waitingBytesMax: number
-  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
-  readonly aheadBytesMin: number
-  /** Entries of one call of a state machine. */
-  readonly applyBytesMax: number
-  /** Size of the durable log above which it is reclaimed. */
-  readonly walBytesMax: number
-  /** The same for the log in memory. */
-  readonly memoryLogBytesMax: number
-}
-
-export interface RaftHostOptions extends Partial<RaftHostLimits> {
-  readonly nodeId: NodeId
-  /** Time between two ticks of the groups: the leader of each is heard that often. */
-  readonly tickMs?: number
-  readonly timing?: RaftTiming
-  /** Groups from this one on may be taken up by `addGroup`: that nobody has created them before the start means nothing. */
-  readonly lateGroupsFrom?: GroupId
-  /** Bounds what leaders on other nodes may put on the disk. */
-  readonly room?: FollowerRoom
-}
-
-export interface CreateGroupOptions {
-  readonly id: GroupId
-  readonly machine: StateMachine
-  readonly store: StoreKind
-  /** Those that a new group begins with, when there are to be others than this node; it need not be one of them. */
-  readonly voters?: readonly NodeId[]
-  /** They have a replica and no vote. */
-  readonly learners?: readonly NodeId[]
-  /** False for a group without which the node can serve: neither the start nor the readiness of the node waits for its leader. */
-  readonly isAwaited?: boolean
-}
-
-const MEBIBYTE = 1024 * 1024
-const DEFAULT_LIMITS: RaftHostLimits = Object.freeze({
-  uncommittedBytesMax: 32 * MEBIBYTE,
-  windowBytesMax: 64 * MEBIBYTE,
-  waitingBytesMax: REFUSING_BYTES,
-  readsMax: 1_000_000,
-  writeBytesMax: 16 * MEBIBYTE,
-  aheadBytesMin: 128 * 1024,
-  applyBytesMax: 4 * MEBIBYTE,
-  walBytesMax: 512 * MEBIBYTE,
-  memoryLogBytesMax: 4 * MEBIBYTE,
-  messageBytesMax: MEBIBYTE,
-  inflightMessagesMax: 64,
-  inflightBytesMax: 16 * MEBIBYTE,
-  trailingBytes: 4 * MEBIBYTE,
-})
-
-const TICK_MS = 100
-const TIMING: RaftTiming = Object.freeze({ electionTicks: 10, heartbeatTicks: 1 })
 /** How often a node that waits for others says so. */
 const WAITING_TICKS = 50
 /** A leader that stops has so many ticks to hand over, and to finish what was asked of it. */
@@ -226,6 +164,7 @@ export class RaftHost implements Component {
       applyBytesMax: this.#limits.applyBytesMax,
       schedule: (group) => home.schedule(group),
       onRefused: () => this.#refused.add(1),
+      onLoaded: (bytes) => this.#ports.memory?.noteBulk?.(bytes),
       onLeader: (leader, term) => this.#tellLeader(id, leader, term),
       onForgetful: (member) => this.#tellForgetful(id, member),
       crash: (reason) => this.#crash(reason),

@@ -4,15 +4,8 @@ export type { ConfChange } from './core/conf-change.ts'
 export type { ConfState, Entry, EntryKind, GroupId, HardState, LogIndex, LogStart, NodeId, Term } from './core/message.ts'
 export type { RaftTiming } from './core/raft-core.ts'
 export type { GroupReader } from './home/group-homes.ts'
-export {
-  type CreateGroupOptions,
-  RaftHost,
-  type RaftHostLimits,
-  type RaftHostOptions,
-  type RaftHostPorts,
-  type RaftHostStores,
-  type StoreKind,
-} from './host.ts'
+export { RaftHost } from './host.ts'
+export type { CreateGroupOptions, RaftHostLimits, RaftHostOptions, RaftHostPorts, RaftHostStores, StoreKind } from './host-options.ts'
 export type { AddedGroup, AddGroupOptions, GroupMembers } from './late-groups.ts'
 export { BoundedDisk } from './log/bounded-disk.ts'
 export { DiskReserve } from './log/disk-reserve.ts'

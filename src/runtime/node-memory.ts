@@ -8,8 +8,8 @@ import type { Memory } from '#base/port/memory'
 
 /** The file is half as long. */
 const STATUS_BYTES_MAX = 8192
-/** Traffic counts as bulk for a while after each so many bytes. */
-const BULK = { bytes: 16 * 1024 * 1024, lastsMs: 2_000 } as const
+/** Traffic counts as bulk for a while after each so many bytes: without a gap at the slowest pace of a replica that catches up. */
+const BULK = { bytes: 6 * 1024 * 1024, lastsMs: 5_000 } as const
 /** What the heap and the buffers may grow by between two full collections during bulk traffic, less on a small machine, and the bounds of that as a share of the heap. */
 const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
 const HOLD_MS = 1_000

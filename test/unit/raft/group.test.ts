@@ -42,6 +42,7 @@ function newBench(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax = 
     waitingBytesMax,
     schedule: () => {},
     onRefused: () => {},
+    onLoaded: () => {},
     onLeader: () => {},
     onForgetful: () => {},
     crash: (reason) => {

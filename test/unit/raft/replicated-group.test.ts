@@ -86,6 +86,18 @@ test('a voter that was down catches up from the log', async () => {
   assert.deepEqual(machine.commands, [])
 })
 
+test('entries that are read again for a replica count as bulk, so that the leader does not collect its whole heap for every few of them', async () => {
+  const { trio, leader, followers } = await startTrio()
+  const { id, store, disk } = trio.kill(followers[0].id)
+  const command = 'x'.repeat(10_000)
+  propose(leader, command)
+  await allApplied(trio, command)
+  leader.bulkBytes.length = 0
+  trio.add(id, { store: store.next(), disk })
+  await allApplied(trio, command)
+  assert.ok(leader.bulkBytes.some((bytes) => bytes >= command.length))
+})
+
 test('a voter that lacks what the log no longer has is sent the state, and goes on from there (R38, R41)', async () => {
   const { trio, leader, followers } = await startTrio()
   const down = trio.kill(followers[0].id)

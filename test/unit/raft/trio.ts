@@ -63,6 +63,8 @@ export interface Member extends FakePorts {
   readonly group: RaftGroup
   readonly outcomes: Outcomes
   readonly starting: Promise<void>
+  /** What the host has told the collector of garbage. */
+  readonly bulkBytes: number[]
   /** Gives up the log up to where the state machine is. */
   readonly compact: () => Promise<void>
 }
@@ -88,13 +90,15 @@ export class Trio {
       stream: () => random,
     }
     const clock = { ...fake.ports.clock, endOfTurn: (fire: () => void) => fire() }
-    const ports = { ...fake.ports, disk, random, clock }
+    const bulkBytes: number[] = []
+    const memory = { noteBulk: (bytes: number) => void bulkBytes.push(bytes) }
+    const ports = { ...fake.ports, disk, random, clock, memory }
     const host = new RaftHost(ports, { durable: store }, { nodeId: id, trailingBytes: 0 }, this.wire.transport(id))
     const group = host.createGroup({ id: 1, machine, store: 'durable', voters: [1, 2, 3] })
     const starting = host.start()
     starting.catch(() => {})
     const compact = (): Promise<void> => (group as GroupDriver).compact()
-    const member = { ...fake, id, host, store, disk, machine, group, outcomes: new Outcomes(), starting, compact }
+    const member = { ...fake, id, host, store, disk, machine, group, outcomes: new Outcomes(), starting, compact, bulkBytes }
     this.members.set(id, member)
     return member
   }
