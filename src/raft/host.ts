@@ -12,7 +12,7 @@ import { replacementOf } from '#base/replacement'
 import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
-import { GroupDriver } from './group.ts'
+import { GroupDriver } from './group/driver.ts'
 import { GroupHome } from './home/group-home.ts'
 import { GroupHomes } from './home/group-homes.ts'
 import {

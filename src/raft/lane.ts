@@ -2,7 +2,7 @@
 // A log store with what works on it: the loop of its writes, its reclaimer, and the groups whose entries it holds.
 import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
-import type { GroupDriver } from './group.ts'
+import type { GroupDriver } from './group/driver.ts'
 import type { LogScrub, LogStore, LogUsage, Pace, RecoveredGroup } from './log-store.ts'
 import { LogReclaimer } from './writing/log-reclaimer.ts'
 import { WritePipeline } from './writing/write-pipeline.ts'

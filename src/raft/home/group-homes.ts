@@ -3,7 +3,7 @@
 // has no use for is better off there.
 import { must } from '#base/assert'
 import type { Entry, GroupId, LogIndex } from '../core/message.ts'
-import type { GroupDriver } from '../group.ts'
+import type { GroupDriver } from '../group/driver.ts'
 import type { Lane } from '../lane.ts'
 import type { EntryPiece } from '../log-store.ts'
 import type { RaftGroup } from '../raft-group.ts'

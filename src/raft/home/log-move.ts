@@ -3,7 +3,7 @@
 // A crash leaves the log in one of the stores, or the same log in both.
 import { must } from '#base/assert'
 import type { Entry, GroupId } from '../core/message.ts'
-import type { GroupDriver } from '../group.ts'
+import type { GroupDriver } from '../group/driver.ts'
 import type { Lane } from '../lane.ts'
 import type { GroupWrite } from '../log-store.ts'
 import type { GroupHome } from './group-home.ts'

@@ -3,7 +3,7 @@
 import { asOneBuffer } from '#base/binary/gathered'
 import type { PeerTransport, TransportHandler } from '../../../src/base/port/peer-transport.ts'
 import type { NodeId } from '../../../src/raft/core/message.ts'
-import type { GroupDriver } from '../../../src/raft/group.ts'
+import type { GroupDriver } from '../../../src/raft/group/driver.ts'
 import { RaftHost } from '../../../src/raft/host.ts'
 import type { RaftGroup } from '../../../src/raft/raft-group.ts'
 import { SimDisk } from '../../sim/port/disk.ts'

@@ -77,12 +77,12 @@ test('B2: relative inside a layer, by the name of the layer across', () => {
 })
 
 test('B3: the core of raft knows nothing around it, and log stores are known by their port', () => {
-  assert.equal(importing('src/raft/host.ts', './group.ts'), false)
-  assert.equal(importing('src/raft/group.ts', './core/raft-core.ts'), false)
+  assert.equal(importing('src/raft/host.ts', './group/driver.ts'), false)
+  assert.equal(importing('src/raft/group/driver.ts', '../core/raft-core.ts'), false)
   assert.equal(importing('src/raft/log/file/append.ts', '../../log-store.ts'), false)
   assert.equal(importing('src/raft/index.ts', './log/file/file-log-store.ts'), false)
   assert.ok(importing('src/raft/core/log.ts', '../log-store.ts'), 'core to a port')
-  assert.ok(importing('src/raft/group.ts', './host.ts'), 'group to host')
+  assert.ok(importing('src/raft/group/driver.ts', '../host.ts'), 'group to host')
   assert.ok(importing('src/raft/host.ts', './log/file/append.ts'), 'host to a log store')
   assert.ok(importing('src/raft/log/file/append.ts', '../../core/raft-core.ts'), 'a log store to the core')
 })
@@ -165,7 +165,7 @@ test('B1: two cycles through one file are both found', () => {
 test('B1: a source file that only tests reach is unused', () => {
   const files = {
     'roles/main.ts': "import { x } from '#raft'; import { y } from '#base/used'",
-    'src/raft/index.ts': "export { g } from './group.ts'",
+    'src/raft/index.ts': "export { g } from './group/driver.ts'",
     'src/raft/group.ts': '',
     'src/base/used.ts': '',
     'src/base/lonely.ts': '',

@@ -1,32 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
-// Drives one group: hands the core's work to the write pipeline and to the peers, applies what is committed, and answers who waited for it.
+// Drives one group: hands the core's work to the write pipeline and to the peers, and applies what is committed.
 import { assert, must } from '#base/assert'
-import { errorOf, type PlatformError } from '#base/error'
-import { Applier } from './applier.ts'
-import { type ConfChange, membersOf } from './core/conf-change.ts'
-import type { Entry, GroupId, LogIndex, NodeId, SnapshotOffer, Term } from './core/message.ts'
-import { NODE_NONE, TERM_NONE } from './core/message.ts'
-import { NOT_LEADER, RaftCore } from './core/raft-core.ts'
-import type { Ready } from './core/ready.ts'
-import { EntryLoads } from './group-loads.ts'
-import { ANSWER_TIMEOUTS, type GroupOptions } from './group-options.ts'
-import type { ReadLog, RecoveredGroup } from './log-store.ts'
-import { stepOrEnd } from './member/amnesia.ts'
-import { handOver, transferTo } from './member/hand-over.ts'
-import { GroupPeers, type Leading } from './peer/group-peers.ts'
-import { Installation } from './peer/installation.ts'
-import type { SnapshotGroup } from './peer/snapshot-exchange.ts'
-import { type GroupStatus, NOTHING_KNOWN, type RaftGroup } from './raft-group.ts'
-import { type GroupRefusal, groupRefusal } from './refusal.ts'
-import type { StateMachine } from './state-machine.ts'
-import { Conditions } from './waiting/conditions.ts'
-import { PendingProposals, type ProposalWaiter } from './waiting/pending-proposals.ts'
-import { ReadWaiters } from './waiting/read-waiters.ts'
-import { WaitingProposals } from './waiting/waiting-proposals.ts'
-import type { PeerMessage } from './wire/peer-message.ts'
-import { Pause } from './writing/pause.ts'
+import { errorOf } from '#base/error'
+import { Applier } from '../applier.ts'
+import { type ConfChange, membersOf } from '../core/conf-change.ts'
+import {
+  type Entry,
+  type GroupId,
+  type LogIndex,
+  NODE_NONE,
+  type NodeId,
+  type SnapshotOffer,
+  TERM_NONE,
+  type Term,
+} from '../core/message.ts'
+import { RaftCore } from '../core/raft-core.ts'
+import type { Ready } from '../core/ready.ts'
+import type { ReadLog, RecoveredGroup } from '../log-store.ts'
+import { stepOrEnd } from '../member/amnesia.ts'
+import { handOver, transferTo } from '../member/hand-over.ts'
+import type { GroupPeers } from '../peer/group-peers.ts'
+import { Installation } from '../peer/installation.ts'
+import type { SnapshotGroup } from '../peer/snapshot-exchange.ts'
+import { type GroupStatus, NOTHING_KNOWN, type RaftGroup } from '../raft-group.ts'
+import type { StateMachine } from '../state-machine.ts'
+import { Conditions } from '../waiting/conditions.ts'
+import type { ProposalWaiter } from '../waiting/pending-proposals.ts'
+import type { PeerMessage } from '../wire/peer-message.ts'
+import { Pause } from '../writing/pause.ts'
+import { EntryLoads } from './entry-loads.ts'
+import type { GroupOptions } from './options.ts'
+import { GroupRequests } from './requests.ts'
 
-export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
+export class GroupDriver implements RaftGroup, SnapshotGroup {
   readonly pause: Pause
   readonly #machine: StateMachine
   readonly #store: ReadLog
@@ -34,16 +40,13 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   readonly #applier: Applier
   readonly #loads: EntryLoads
   readonly #conditions = new Conditions()
-  readonly #proposals = new PendingProposals()
-  readonly #waiting: WaitingProposals
-  readonly #reads = new ReadWaiters()
+  readonly #requests: GroupRequests
   /** Undefined on a node that has no others. */
   readonly #peers: GroupPeers | undefined
   readonly #installation: Installation | undefined
   /** Undefined until the group is restored. */
   #core: RaftCore | undefined
   #inFlight: Ready | undefined
-  #stopping = false
   /** As last told to `onLeader`. */
   #knownLeader: NodeId = NODE_NONE
   /** The term whose leadership the state machine was told of, or TERM_NONE. */
@@ -55,8 +58,9 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     this.#machine = machine
     this.#store = store
     this.#options = options
-    this.#waiting = new WaitingProposals(options.waitingBytesMax)
-    const { id, link, limits, timing, crash } = options
+    this.#requests = new GroupRequests(machine, options, { core: () => this.#core, touch: (core) => this.#touch(core) })
+    this.#peers = this.#requests.peers
+    const { id, link, crash } = options
     this.#applier = new Applier(machine, store, {
       id,
       bytesMax: options.applyBytesMax,
@@ -77,16 +81,6 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     if (link !== undefined) {
       const onInstalled = (): void => options.schedule(this)
       this.#installation = new Installation({ applier: this.#applier, conditions: this.#conditions, link, onInstalled, crash })
-      this.#peers = new GroupPeers({
-        group: id,
-        machine,
-        link,
-        proposals: this.#proposals,
-        reads: this.#reads,
-        answerTicks: ANSWER_TIMEOUTS * timing.electionTicks,
-        requestsMax: limits.readsMax,
-        random: options.random,
-      })
     }
   }
 
@@ -114,11 +108,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     return this.#core?.applied ?? 0
   }
 
-  /** A voter that is alone needs none, but it may be given company at any time. */
   get isRestored(): boolean {
     return this.#core !== undefined
   }
 
+  /** A voter that is alone needs none, but it may be given company at any time. */
   get needsTicks(): boolean {
     return this.#peers !== undefined || (this.#core?.needsTicks ?? false)
   }
@@ -133,55 +127,20 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   }
 
   propose(data: Buffer, waiter: ProposalWaiter): void {
-    const core = this.#core
-    if (core === undefined || this.#stopping) {
-      this.#refuse(waiter, this.#unavailable())
-      return
-    }
-    if (this.#waiting.isEmpty && this.#take(core, data, waiter)) return
-    if (!this.#waiting.add(data, waiter)) this.#refuse(waiter, this.#refusal('overLimit'))
+    this.#requests.propose(data, waiter)
   }
 
-  /** False when the group has too much unfinished; else the waiter is told what becomes of it. */
-  #take(core: RaftCore, data: Buffer, waiter: ProposalWaiter): boolean {
-    const outcome = waiter.term === undefined || waiter.term === core.term ? core.propose(data) : NOT_LEADER
-    if (outcome.kind === 'appended') {
-      this.#proposals.add(outcome.index, outcome.term, waiter, this.#peers?.now)
-      this.#touch(core)
-    } else if (outcome.reason === 'overLimit') return false
-    else if (outcome.reason === 'notLeader' && waiter.term === undefined && this.#peers !== undefined && this.#knowsOtherLeader(core)) {
-      this.#peers.propose(core.leader, data, waiter)
-    } else this.#refuse(waiter, this.#refusal(outcome.reason))
-    return true
-  }
-
-  async readIndex(): Promise<void> {
-    const core = this.#core
-    if (core === undefined || this.#stopping) throw this.#unavailable()
-    const outcome = core.readIndex()
-    if (outcome.kind === 'accepted') {
-      const decided = this.#reads.decided(outcome.read)
-      this.#touch(core)
-      return decided
-    }
-    if (outcome.reason !== 'notLeader' || this.#peers === undefined || !this.#knowsOtherLeader(core)) throw this.#refusal(outcome.reason)
-    return this.#peers.read(core.leader, () => core.applied)
+  readIndex(): Promise<void> {
+    return this.#requests.readIndex()
   }
 
   changeMembers(change: ConfChange): Promise<void> {
-    const core = this.#core
-    if (core === undefined || this.#stopping) return Promise.reject(this.#unavailable())
-    const outcome = core.proposeConf(change)
-    if (outcome.kind === 'refused') return Promise.reject(this.#refusal(outcome.reason))
-    return new Promise((resolve, reject) => {
-      this.#proposals.add(outcome.index, outcome.term, { committed: () => resolve(), failed: reject }, this.#peers?.now)
-      this.#touch(core)
-    })
+    return this.#requests.changeMembers(change)
   }
 
   async transferLeadership(to: NodeId): Promise<void> {
     const core = this.#core
-    if (core === undefined) throw this.#unavailable()
+    if (core === undefined) throw this.#requests.unavailable()
     await transferTo(to, core, this.id, this.#conditions, this.#moved)
   }
 
@@ -220,7 +179,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
       this.applyCommitted()
       return
     }
-    this.#orCrash(() => peers.onMessage(from, message, core.applied, this))
+    this.#orCrash(() => peers.onMessage(from, message, core.applied, this.#requests))
   }
 
   unreachable(node: NodeId): void {
@@ -268,8 +227,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     if (ready.start !== undefined) this.#durableStart = ready.start.index
     core.advance()
     if (ready.snapshot !== undefined) {
-      this.#proposals.abandon(0, ready.snapshot.index)
-      this.#reads.applied(core.applied)
+      this.#requests.settleBySnapshot(core, ready.snapshot.index)
       this.#installation?.done()
     }
     for (const message of ready.messagesAfterPersist) {
@@ -286,10 +244,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   /** Resolves when requests can be served: this replica leads, or has caught up with one that does. Rejects with stopping once it refuses. */
   async serving(): Promise<void> {
     const core = this.#restored
-    const isKnown = (): boolean => this.leads || (this.#peers !== undefined && this.#knowsOtherLeader(core))
+    const isKnown = (): boolean => this.leads || this.#requests.wayToLeader(core) !== undefined
     for (;;) {
-      await this.#conditions.until(() => isKnown() || this.#stopping)
-      if (this.#stopping) throw this.#unavailable()
+      await this.#conditions.until(() => isKnown() || this.#requests.isClosed)
+      if (this.#requests.isClosed) throw this.#requests.unavailable()
       if (this.leads || (await this.#hasCaughtUp())) return
     }
   }
@@ -306,7 +264,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
 
   /** Takes no proposals and reads any more. */
   refuse(): void {
-    this.#stopping = true
+    this.#requests.close()
     this.#conditions.look()
   }
 
@@ -318,7 +276,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   /** Stands for election as soon as it may, without waiting for a leader to be missed. */
   async stand(): Promise<void> {
     const core = this.#restored
-    await this.#conditions.until(() => core.applied >= core.commit || this.#stopping)
+    await this.#conditions.until(() => core.applied >= core.commit || this.#requests.isClosed)
     core.campaign()
     this.#touch(core)
   }
@@ -326,9 +284,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
   /** The group is removed on all nodes: whoever waits is told that nobody will know. Resolves when nothing of it is under way any more. To be called when nothing new can arrive. */
   async abandon(): Promise<void> {
     this.refuse()
-    this.#peers?.failAll()
-    this.#proposals.abandon(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY)
-    this.#reads.failAll(this.#unavailable())
+    this.#requests.abandon()
     await this.#conditions.until(() => this.#inFlight === undefined && !this.#restored.hasReady() && this.#installation?.isBusy !== true)
     await this.quiet()
   }
@@ -344,10 +300,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     const peers = this.#peers
     const end = (peers?.now ?? 0) + ticksMax
     const isOver = (): boolean => peers !== undefined && peers.now >= end
-    const owesNothing = (): boolean =>
-      this.#waiting.isEmpty && this.#proposals.count === 0 && this.#reads.count === 0 && (peers?.count ?? 0) === 0
     const isWritten = (): boolean => this.#inFlight === undefined && !core.hasReady()
-    return this.#conditions.until(() => this.#applier.isIdle && ((isWritten() && owesNothing()) || isOver()))
+    return this.#conditions.until(() => this.#applier.isIdle && ((isWritten() && this.#requests.owesNothing) || isOver()))
   }
 
   /** The process is ending: nothing is taken, applied or answered any more. */
@@ -384,33 +338,15 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     await this.#conditions.until(() => !core.isInstalling && this.#installation?.isBusy !== true)
   }
 
-  /** For a follower that has forwarded a command. */
-  proposeFor(data: Buffer): ReturnType<Leading['proposeFor']> {
-    if (this.#stopping) return { kind: 'refused', reason: 'stopping' }
-    const core = this.#restored
-    const outcome = core.propose(data)
-    if (outcome.kind === 'refused') return { kind: 'refused', reason: outcome.reason === 'overLimit' ? 'overLimit' : 'notLeader' }
-    this.#touch(core)
-    return outcome
-  }
-
-  /** For a follower that wants to read. */
-  async readableFor(): Promise<LogIndex> {
-    const core = this.#restored
-    if (core.role !== 'leader') throw this.#refusal('notLeader')
-    await this.readIndex()
-    return core.applied
-  }
-
   get #restored(): RaftCore {
     return must(this.#core, 'a group is driven only after it was restored')
   }
 
   /** After anything that the core was told: sees to what has come of it. */
   #touch(core: RaftCore): void {
-    if (!this.#waiting.isEmpty) this.#waiting.admit((data, waiter) => this.#take(core, data, waiter))
+    if (this.#requests.hasWaiting) this.#requests.admitWaiting(core)
     if (core.hasReady() || core.hasEntriesAhead) this.#options.schedule(this)
-    this.#settleReads(core)
+    this.#requests.settleReads(core)
     if (this.#peers === undefined) return
     if (core.hasOutput()) this.#peers.link.schedule()
     this.#announce(core)
@@ -425,8 +361,6 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     this.#conditions.look()
   }
 
-  #knowsOtherLeader = ({ leader }: RaftCore): boolean => leader !== NODE_NONE && leader !== this.#options.node
-
   /** Whether this replica has applied what its leader had committed; false a tick later when the leader could not be asked. */
   async #hasCaughtUp(): Promise<boolean> {
     try {
@@ -435,7 +369,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     } catch (error) {
       if (this.#applier.isHalted) throw error
       const asked = this.#peers?.now ?? 0
-      await this.#conditions.until(() => this.#stopping || (this.#peers?.now ?? 0) > asked)
+      await this.#conditions.until(() => this.#requests.isClosed || (this.#peers?.now ?? 0) > asked)
       return false
     }
   }
@@ -444,15 +378,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     const core = this.#restored
     for (const entry of entries) if (entry.kind === 'conf') core.applyConf(entry)
     core.appliedTo(must(entries.at(-1), 'a page has at least one entry').index)
-    for (let at = 0; at < entries.length; at++) {
-      this.#proposals.settle(entries[at] as Entry, replies[at])
-      this.#peers?.settle(entries[at] as Entry, replies[at])
-    }
+    this.#requests.settleProposals(entries, replies)
     this.#announce(core)
-    this.#settleReads(core)
+    this.#requests.settleReads(core)
     const peers = this.#peers
     if (peers !== undefined) this.#orCrash(() => peers.applied(core.applied))
-    if (peers !== undefined || !this.#waiting.isEmpty) this.#touch(core)
+    if (peers !== undefined || this.#requests.hasWaiting) this.#touch(core)
   }
 
   /** Tells the state machine when leadership begins, and when it has ended. */
@@ -467,30 +398,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, Leading {
     }
   }
 
-  #settleReads(core: RaftCore): void {
-    if (this.#reads.count === 0) return
-    this.#reads.settle(core.takeReads(), () => this.#refusal('notLeader'))
-    this.#reads.applied(core.applied)
-  }
-
   #orCrash(work: () => void): void {
     try {
       work()
     } catch (error) {
       this.#options.crash(errorOf(error))
     }
-  }
-
-  #refuse(waiter: ProposalWaiter, error: PlatformError): void {
-    this.#options.onRefused()
-    waiter.failed(error)
-  }
-
-  #unavailable(): PlatformError {
-    return this.#refusal(this.#stopping ? 'stopping' : 'notRestored')
-  }
-
-  #refusal(refusal: GroupRefusal): PlatformError {
-    return groupRefusal(this.id, refusal)
   }
 }

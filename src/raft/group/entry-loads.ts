@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads entries of a log that its core has in memory no more, for replicas that are behind.
 import { errorOf } from '#base/error'
-import { hasVote } from './core/conf-change.ts'
-import type { EntryLoad, RaftCore } from './core/raft-core.ts'
-import type { GroupOptions } from './group-options.ts'
-import type { ReadLog } from './log-store.ts'
+import { hasVote } from '../core/conf-change.ts'
+import type { EntryLoad, RaftCore } from '../core/raft-core.ts'
+import type { ReadLog } from '../log-store.ts'
+import type { GroupOptions } from './options.ts'
 
 /** Entries of one message to a learner. What clients write waits behind it, in the loops of both nodes and for the disk. */
 const PIECE_BYTES = 256 * 1024

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a group is given by its host.
-import type { GroupId, NodeId, Term } from './core/message.ts'
-import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
-import type { PeerLink } from './peer/group-peers.ts'
-import type { WritingGroup } from './writing/write-pipeline.ts'
+import type { GroupId, NodeId, Term } from '../core/message.ts'
+import type { RaftLimits, RaftTiming } from '../core/raft-core.ts'
+import type { PeerLink } from '../peer/group-peers.ts'
+import type { WritingGroup } from '../writing/write-pipeline.ts'
 
 /** An answer of another replica is awaited for so many times the timeout of an election. */
 export const ANSWER_TIMEOUTS = 3

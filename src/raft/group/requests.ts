@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+// What is asked of one group: proposals, reads and changes of its members. Each is given to the core, handed to the leader or refused, and answered once.
+import type { PlatformError } from '#base/error'
+import type { ConfChange } from '../core/conf-change.ts'
+import { type Entry, type LogIndex, NODE_NONE } from '../core/message.ts'
+import { NOT_LEADER, type RaftCore } from '../core/raft-core.ts'
+import { GroupPeers, type Leading } from '../peer/group-peers.ts'
+import { type GroupRefusal, groupRefusal } from '../refusal.ts'
+import type { StateMachine } from '../state-machine.ts'
+import { PendingProposals, type ProposalWaiter } from '../waiting/pending-proposals.ts'
+import { ReadWaiters } from '../waiting/read-waiters.ts'
+import { WaitingProposals } from '../waiting/waiting-proposals.ts'
+import { ANSWER_TIMEOUTS, type GroupOptions } from './options.ts'
+
+/** The driver of the group. */
+interface Driving {
+  /** Undefined until the group is restored. */
+  core(): RaftCore | undefined
+  /** The core was told something. */
+  touch(core: RaftCore): void
+}
+
+export class GroupRequests implements Leading {
+  /** Undefined on a node that has no others. */
+  readonly peers: GroupPeers | undefined
+  readonly #options: GroupOptions
+  readonly #driver: Driving
+  readonly #proposals = new PendingProposals()
+  readonly #waiting: WaitingProposals
+  readonly #reads = new ReadWaiters()
+  #isClosed = false
+
+  constructor(machine: StateMachine, options: GroupOptions, driver: Driving) {
+    const { id, link, limits, timing, random } = options
+    this.#options = options
+    this.#driver = driver
+    this.#waiting = new WaitingProposals(options.waitingBytesMax)
+    this.peers =
+      link &&
+      new GroupPeers({
+        group: id,
+        machine,
+        link,
+        proposals: this.#proposals,
+        reads: this.#reads,
+        answerTicks: ANSWER_TIMEOUTS * timing.electionTicks,
+        requestsMax: limits.readsMax,
+        random,
+      })
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Whether proposals wait until others are finished. */
+  get hasWaiting(): boolean {
+    return !this.#waiting.isEmpty
+  }
+
+  get owesNothing(): boolean {
+    return this.#waiting.isEmpty && this.#proposals.count === 0 && this.#reads.count === 0 && (this.peers?.count ?? 0) === 0
+  }
+
+  propose(data: Buffer, waiter: ProposalWaiter): void {
+    const core = this.#driver.core()
+    if (core === undefined || this.#isClosed) {
+      this.#refuse(waiter, this.unavailable())
+      return
+    }
+    if (this.#waiting.isEmpty && this.#take(core, data, waiter)) return
+    if (!this.#waiting.add(data, waiter)) this.#refuse(waiter, this.#refusal('overLimit'))
+  }
+
+  async readIndex(): Promise<void> {
+    const core = this.#driver.core()
+    if (core === undefined || this.#isClosed) throw this.unavailable()
+    const outcome = core.readIndex()
+    if (outcome.kind === 'accepted') {
+      const decided = this.#reads.decided(outcome.read)
+      this.#driver.touch(core)
+      return decided
+    }
+    const peers = outcome.reason === 'notLeader' ? this.wayToLeader(core) : undefined
+    if (peers === undefined) throw this.#refusal(outcome.reason)
+    return peers.read(core.leader, () => core.applied)
+  }
+
+  changeMembers(change: ConfChange): Promise<void> {
+    const core = this.#driver.core()
+    if (core === undefined || this.#isClosed) return Promise.reject(this.unavailable())
+    const outcome = core.proposeConf(change)
+    if (outcome.kind === 'refused') return Promise.reject(this.#refusal(outcome.reason))
+    return new Promise((resolve, reject) => {
+      this.#proposals.add(outcome.index, outcome.term, { committed: () => resolve(), failed: reject }, this.peers?.now)
+      this.#driver.touch(core)
+    })
+  }
+
+  /** For a follower that has forwarded a command. */
+  proposeFor(data: Buffer): ReturnType<Leading['proposeFor']> {
+    const core = this.#driver.core()
+    if (core === undefined || this.#isClosed) return { kind: 'refused', reason: 'stopping' }
+    const outcome = core.propose(data)
+    if (outcome.kind === 'refused') return { kind: 'refused', reason: outcome.reason === 'overLimit' ? 'overLimit' : 'notLeader' }
+    this.#driver.touch(core)
+    return outcome
+  }
+
+  /** For a follower that wants to read. */
+  async readableFor(): Promise<LogIndex> {
+    const core = this.#driver.core()
+    if (core?.role !== 'leader') throw this.#refusal('notLeader')
+    await this.readIndex()
+    return core.applied
+  }
+
+  /** Undefined unless another node is known to lead. */
+  wayToLeader({ leader }: RaftCore): GroupPeers | undefined {
+    return leader === NODE_NONE || leader === this.#options.node ? undefined : this.peers
+  }
+
+  /** Gives the core the proposals that wait, as far as it has room. */
+  admitWaiting(core: RaftCore): void {
+    this.#waiting.admit((data, waiter) => this.#take(core, data, waiter))
+  }
+
+  settleProposals(entries: readonly Entry[], replies: readonly unknown[]): void {
+    for (let at = 0; at < entries.length; at++) {
+      this.#proposals.settle(entries[at] as Entry, replies[at])
+      this.peers?.settle(entries[at] as Entry, replies[at])
+    }
+  }
+
+  settleReads(core: RaftCore): void {
+    if (this.#reads.count === 0) return
+    this.#reads.settle(core.takeReads(), () => this.#refusal('notLeader'))
+    this.#reads.applied(core.applied)
+  }
+
+  /** A snapshot has taken the place of the entries up to `index`: nobody will know what became of their proposals. */
+  settleBySnapshot(core: RaftCore, index: LogIndex): void {
+    this.#proposals.abandon(0, index)
+    this.#reads.applied(core.applied)
+  }
+
+  /** Refuses what comes from now on. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Tells whoever waits that nobody will know. */
+  abandon(): void {
+    this.peers?.failAll()
+    this.#proposals.abandon(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY)
+    this.#reads.failAll(this.unavailable())
+  }
+
+  /** Why a group that is closed, or not restored yet, takes nothing. */
+  unavailable(): PlatformError {
+    return this.#refusal(this.#isClosed ? 'stopping' : 'notRestored')
+  }
+
+  /** False when the group has too much unfinished; else the waiter is told what becomes of it. */
+  #take(core: RaftCore, data: Buffer, waiter: ProposalWaiter): boolean {
+    const outcome = waiter.term === undefined || waiter.term === core.term ? core.propose(data) : NOT_LEADER
+    if (outcome.kind === 'appended') {
+      this.#proposals.add(outcome.index, outcome.term, waiter, this.peers?.now)
+      this.#driver.touch(core)
+      return true
+    }
+    if (outcome.reason === 'overLimit') return false
+    const peers = outcome.reason === 'notLeader' && waiter.term === undefined ? this.wayToLeader(core) : undefined
+    if (peers === undefined) this.#refuse(waiter, this.#refusal(outcome.reason))
+    else peers.propose(core.leader, data, waiter)
+    return true
+  }
+
+  #refuse(waiter: ProposalWaiter, error: PlatformError): void {
+    this.#options.onRefused()
+    waiter.failed(error)
+  }
+
+  #refusal(refusal: GroupRefusal): PlatformError {
+    return groupRefusal(this.#options.id, refusal)
+  }
+}
