@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operator's commands, as roles see them.
 export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
-export { type ArchiveRestoreOrder, archiveRestoreOrder } from './admin/archive-restore-order.ts'
 export { nounOf } from './admin/command-line.ts'
 export { commandLineOf } from './admin/help.ts'
+export { type ArchiveRestoreOrder, archiveRestoreOrder } from './admin/noun/archive-restore-order.ts'
 export type { ConfiguredNode, Shell } from './admin/shell.ts'
 export { CTL_USAGE, type CtlCommand, type CtlParsing, parseCtl } from './arguments.ts'
 export { runBenchCommand } from './bench/bench-command.ts'

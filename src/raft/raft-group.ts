@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A replicated group as the other layers see it.
 import type { ConfChange } from './core/conf-change.ts'
-import type { Role } from './core/election.ts'
 import { type ConfState, type GroupId, type LogIndex, NODE_NONE, type NodeId, TERM_NONE, type Term } from './core/message.ts'
+import type { Role } from './core/vote/election.ts'
 import type { ProposalWaiter } from './waiting/pending-proposals.ts'
 
 /** What a replica knows about its group. */

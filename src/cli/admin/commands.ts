@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // All commands of `robustmq ctl`, but for those about the cluster.
-import { ACCESS_COMMANDS } from './access-commands.ts'
-import { ARCHIVE_COMMANDS } from './archive-commands.ts'
+
+import { type Command, command, operand } from './command.ts'
+import { ACCESS_COMMANDS } from './noun/access-commands.ts'
+import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
 import {
   CLIENT_COMMANDS,
   DIAGNOSIS_COMMANDS,
@@ -9,12 +11,11 @@ import {
   MESSAGE_COMMANDS,
   SUBSCRIPTION_COMMANDS,
   TRAFFIC_COMMANDS,
-} from './client-commands.ts'
-import { type Command, command, operand } from './command.ts'
-import { CONNECTOR_COMMANDS } from './connector-commands.ts'
-import { KAFKA_COMMANDS } from './kafka-commands.ts'
-import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './node-commands.ts'
-import { SCHEMA_COMMANDS } from './schema-commands.ts'
+} from './noun/client-commands.ts'
+import { CONNECTOR_COMMANDS } from './noun/connector-commands.ts'
+import { KAFKA_COMMANDS } from './noun/kafka-commands.ts'
+import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './noun/node-commands.ts'
+import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 
 export const SHELLS = ['bash', 'zsh'] as const
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a core is given, and what it answers to those who ask something of it.
+
+import type { ReadNumber } from './leader/read-index.ts'
+import type { ReplicationLimits } from './leader/replication.ts'
 import type { StableTerms } from './log.ts'
 import type { Entry, HardState, LogIndex, LogStart, NodeId, Term } from './message.ts'
-import type { ReadNumber } from './read-index.ts'
-import type { ReplicationLimits } from './replication.ts'
 
 /** Bounds on what a group may hold (R9). Bytes count data and a fixed cost for each entry. */
 export interface RaftLimits extends ReplicationLimits {

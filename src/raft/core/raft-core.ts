@@ -3,11 +3,11 @@
 // what may be sent at once (R1). No clock, no promise, no I/O: the same inputs always give the same outputs.
 import { assert, assertNever } from '#base/assert'
 import { acknowledgement } from './answer.ts'
-import { Candidacy } from './candidacy.ts'
 import type { ConfChange } from './conf-change.ts'
-import { Election, type Role } from './election.ts'
 import { Follower } from './follower.ts'
-import { Leadership } from './leadership.ts'
+import { Leadership } from './leader/leadership.ts'
+import type { ReadResult } from './leader/read-index.ts'
+import { Replication } from './leader/replication.ts'
 import { type CommittedPage, entryCostBytes, RaftLog } from './log.ts'
 import { Membership } from './membership.ts'
 import {
@@ -24,9 +24,9 @@ import {
 import { isFromLeader, raisesTerm } from './message-kind.ts'
 import type { ProposeOutcome, RaftCoreOptions, RaftLimits, RaftTiming, ReadOutcome } from './options.ts'
 import { Outbox, type Output } from './outbox.ts'
-import type { ReadResult } from './read-index.ts'
 import { Persisted, type Ready } from './ready.ts'
-import { Replication } from './replication.ts'
+import { Candidacy } from './vote/candidacy.ts'
+import { Election, type Role } from './vote/election.ts'
 
 export type { ProposeOutcome, RaftCoreOptions, RaftLimits, RaftTiming, ReadOutcome, RefusedReason } from './options.ts'
 export type { EntryLoad, Output } from './outbox.ts'

@@ -2,8 +2,8 @@
 // Who waits to read: for the core to confirm a read of the leader, or for this replica to apply as far as its leader had committed.
 import { must } from '#base/assert'
 import type { PlatformError } from '#base/error'
+import type { ReadNumber, ReadResult } from '../core/leader/read-index.ts'
 import type { LogIndex } from '../core/message.ts'
-import type { ReadNumber, ReadResult } from '../core/read-index.ts'
 
 interface Waiter {
   readonly resolve: () => void

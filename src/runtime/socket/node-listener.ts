@@ -6,13 +6,13 @@ import { joinAddress } from '#base/address'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
+import { dropLeftovers } from '../tls/handshake-leftovers.ts'
+import { TlsFront } from '../tls/tls-front.ts'
 import { WebSocketFront } from '../web-socket/web-socket-front.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
-import { dropLeftovers } from './handshake-leftovers.ts'
 import { HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
 import { SocketChannel } from './socket-channel.ts'
 import type { SocketCount } from './socket-count.ts'
-import { TlsFront } from './tls-front.ts'
 
 /** Connections in a handshake, beside those that the owner keeps open. */
 const HANDSHAKES_MAX = 4096

@@ -6,7 +6,7 @@ import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial, Transport } from '#base/port/network'
 import { AcceptFailures, bindServer } from '../socket/bound-server.ts'
 import { remoteOf } from '../socket/socket.ts'
-import { prepareIdentities } from '../socket/tls-material.ts'
+import { prepareIdentities } from '../tls/tls-material.ts'
 import { Dealer } from './dealer.ts'
 
 export class DealtNetwork implements Network {

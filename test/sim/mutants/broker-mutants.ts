@@ -236,9 +236,9 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     expected: ['positions of a log have no gap'],
     name: 'a-batch-is-proposed-in-a-later-term',
     rule: 'L11',
-    file: 'src/raft/group.js',
-    from: "outcome.reason === 'notLeader' && waiter.term === undefined && ",
-    to: "outcome.reason === 'notLeader' && ",
+    file: 'src/raft/group/requests.js',
+    from: "outcome.reason === 'notLeader' && waiter.term === undefined",
+    to: "outcome.reason === 'notLeader'",
     also: { file: 'src/engine/log/stripe-machine.js', from: 'batch !== undefined && batch.term !== term', to: 'false' },
   },
   {

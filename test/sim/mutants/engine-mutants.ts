@@ -40,7 +40,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'entries-go-before-the-state-is-durable',
     rule: 'L28 R38',
-    file: 'src/raft/group.js',
+    file: 'src/raft/group/driver.js',
     from: 'const covered = await this.#machine.persist();',
     to: 'const covered = core.applied;',
     seedFirst: 5,
@@ -120,7 +120,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'index-of-a-segment-is-trusted-unread',
     rule: 'L27',
-    file: 'src/raft/log/file/segment-index.js',
+    file: 'src/raft/log/file/index/segment-index.js',
     from: 'if (!isPageSound(bytes.subarray(offset, offset + length), base, offset))\n            return false;',
     to: '',
     seedFirst: 18,

@@ -67,7 +67,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'two-votes-in-a-term',
     rule: 'R12',
-    file: `${CORE}/election.js`,
+    file: `${CORE}/vote/election.js`,
     from: 'return this.#vote === candidate || (this.#vote === NODE_NONE && this.#leader === NODE_NONE);',
     to: 'return this.#vote === candidate || this.#leader === NODE_NONE;',
     hunt: 'cluster',
@@ -100,7 +100,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'stale-pre-vote-counts-as-vote',
     rule: 'R13',
-    file: `${CORE}/candidacy.js`,
+    file: `${CORE}/vote/candidacy.js`,
     from: "if (election.role !== 'preCandidate' || (granted && term !== election.term + 1))",
     to: "if (election.role !== 'preCandidate' && election.role !== 'candidate')",
     hunt: 'cluster',
@@ -111,7 +111,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-pre-vote',
     rule: 'R13 R14',
-    file: `${CORE}/candidacy.js`,
+    file: `${CORE}/vote/candidacy.js`,
     from: 'this.#preCampaign();',
     to: 'this.campaign(true);',
     hunt: 'topology',
@@ -122,7 +122,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'leader-never-steps-down',
     rule: 'R14',
-    file: `${CORE}/leadership.js`,
+    file: `${CORE}/leader/leadership.js`,
     from: 'if (!replication.checkQuorum())',
     to: 'if (replication.checkQuorum() && false)',
     hunt: 'topology',
@@ -133,7 +133,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'commits-older-terms-by-counting',
     rule: 'R20',
-    file: `${CORE}/replication.js`,
+    file: `${CORE}/leader/replication.js`,
     from: 'if (log.term(committed) !== this.#term || !log.commitTo(committed))',
     to: 'if (!log.commitTo(committed))',
     hunt: 'cluster',
@@ -144,7 +144,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'heartbeat-tells-commit-beyond-match',
     rule: 'R21',
-    file: `${CORE}/replication.js`,
+    file: `${CORE}/leader/replication.js`,
     from: 'const commit = Math.min(progress.counted, log.commit);',
     to: 'const commit = log.commit;',
     hunt: 'cluster',
@@ -199,7 +199,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-window-is-never-sent-again',
     rule: 'R23',
-    file: `${CORE}/progress.js`,
+    file: `${CORE}/leader/progress.js`,
     from: 'if (this.#match < lastIndex)\n            this.#owed = true;',
     to: '',
     hunt: 'cluster',
@@ -210,7 +210,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'reads-before-the-first-commit-of-a-term',
     rule: 'R26',
-    file: `${CORE}/leadership.js`,
+    file: `${CORE}/leader/leadership.js`,
     from: 'if (!this.hasCommittedInTerm)\n            return this.reads.hold();',
     to: '',
     hunt: 'cluster',
@@ -221,7 +221,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-joins-the-round-under-way',
     rule: 'R27 R28',
-    file: `${CORE}/read-index.js`,
+    file: `${CORE}/leader/read-index.js`,
     from: 'this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 });',
     to: 'this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round });',
     hunt: 'cluster',
@@ -232,7 +232,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-reuses-an-earlier-index',
     rule: 'R27',
-    file: `${CORE}/read-index.js`,
+    file: `${CORE}/leader/read-index.js`,
     from: 'this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 });',
     to: 'this.#asked.push({ read: ++this.#lastRead, index: this.#asked.at(-1)?.index ?? commit, round: this.#round + 1 });',
     hunt: 'topology',
@@ -243,7 +243,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-not-confirmed-by-a-majority',
     rule: 'R28',
-    file: `${CORE}/leadership.js`,
+    file: `${CORE}/leader/leadership.js`,
     from: 'return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.ask(log.commit);',
     to: 'return this.reads.confirm(log.commit);',
     hunt: 'cluster',
@@ -254,7 +254,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-served-before-it-is-applied',
     rule: 'R29',
-    file: `${CORE}/read-index.js`,
+    file: `${CORE}/leader/read-index.js`,
     from: 'if (index > applied)\n                break;',
     to: '',
     hunt: 'cluster',
@@ -265,7 +265,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'two-changes-of-the-membership-at-once',
     rule: 'R32',
-    file: `${CORE}/leadership.js`,
+    file: `${CORE}/leader/leadership.js`,
     from: 'if (membership.isJoint || membership.hasUnapplied(log.lastIndex))',
     to: 'if (membership.isJoint)',
     hunt: 'cluster',
@@ -287,7 +287,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'membership-changes-before-a-first-commit',
     rule: 'R33',
-    file: `${CORE}/leadership.js`,
+    file: `${CORE}/leader/leadership.js`,
     from: "if (!this.hasCommittedInTerm)\n            return 'termNotCommitted';",
     to: '',
     hunt: 'cluster',
@@ -309,7 +309,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-snapshot-is-never-tried-again',
     rule: 'R40',
-    file: `${CORE}/replication.js`,
+    file: `${CORE}/leader/replication.js`,
     from: "if (progress?.state === 'snapshot')\n            progress.snapshotDone(index);",
     to: "if (progress?.state === 'snapshot' && index !== undefined)\n            progress.snapshotDone(index);",
     hunt: 'cluster',
@@ -320,7 +320,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-offered-while-another-is-installed',
     rule: 'R41',
-    file: 'src/raft/group.js',
+    file: 'src/raft/group/driver.js',
     from: 'await this.#conditions.until(() => !core.isInstalling && this.#installation?.isBusy !== true);',
     to: '',
     hunt: 'cluster',
@@ -342,7 +342,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'torn-tail-is-taken-for-damage',
     rule: 'R45',
-    file: 'src/raft/log/file/recover.js',
+    file: 'src/raft/log/file/check/recover.js',
     from: 'if (!flaw.torn)',
     to: 'if (flaw.torn || !flaw.torn)',
     hunt: 'cluster',
@@ -353,7 +353,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'damage-is-cut-like-a-torn-tail',
     rule: 'R45 L26',
-    file: 'src/raft/log/file/recover.js',
+    file: 'src/raft/log/file/check/recover.js',
     from: 'const damage = await this.#damageIn(window, segment, isLast, offset, flaw);',
     to: 'const damage = undefined;',
     hunt: 'cluster',
@@ -364,7 +364,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-log-is-not-told',
     rule: 'R46',
-    file: `${CORE}/replication.js`,
+    file: `${CORE}/leader/replication.js`,
     from: "this.#options.outbox.send({ kind: 'logLost', from: this.#options.node, to, term: this.#term, index });",
     to: '',
     hunt: 'topology',
@@ -375,7 +375,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'acknowledgements-of-earlier-terms-are-forgotten',
     rule: 'R46',
-    file: `${CORE}/replication.js`,
+    file: `${CORE}/leader/replication.js`,
     from: 'this.#marks.remember(other, Math.min(match, log.commit), this.#term);',
     to: ';',
     hunt: 'topology',

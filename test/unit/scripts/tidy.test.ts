@@ -166,7 +166,7 @@ test('B1: a source file that only tests reach is unused', () => {
   const files = {
     'roles/main.ts': "import { x } from '#raft'; import { y } from '#base/used'",
     'src/raft/index.ts': "export { g } from './group/driver.ts'",
-    'src/raft/group.ts': '',
+    'src/raft/group/driver.ts': '',
     'src/base/used.ts': '',
     'src/base/lonely.ts': '',
     'test/unit/base/lonely.test.ts': "import '#base/lonely'",

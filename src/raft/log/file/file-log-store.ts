@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A log in files, the write-ahead log of a node or its segment logs: all groups in one stream of frames, one write and one fsync for a batch (D1, D7). What the bytes are is in
-// frame.ts, how they are read back in recover.ts, and why in docs/decisions/log-files.md.
+// frame.ts, how they are read back in check/recover.ts, and why in docs/decisions/log-files.md.
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -23,15 +23,15 @@ import type {
   StoredGroup,
 } from '../../log-store.ts'
 import { type EncodedFrame, encodeFrame, sealFrame } from './append.ts'
+import { recover } from './check/recover.ts'
+import { scrubSegment } from './check/scrub.ts'
 import { CleanEndFile } from './clean-end.ts'
 import { encodeSegmentHeader, FRAME, type LogPosition, segmentName } from './frame.ts'
 import { type GroupLog, GroupTable, type RecoveredLog } from './group-table.ts'
-import { IndexFiles } from './index-files.ts'
-import { IndexPages } from './index-pages.ts'
+import { IndexFiles } from './index/index-files.ts'
+import { IndexPages } from './index/index-pages.ts'
 import { isWhole, type Piece, readEntries } from './read.ts'
 import { readPieces } from './read-pieces.ts'
-import { recover } from './recover.ts'
-import { scrubSegment } from './scrub.ts'
 import { Segment, segmentAt } from './segment.ts'
 import { copySegments } from './segment-copy.ts'
 import { WrittenAhead } from './written-ahead.ts'

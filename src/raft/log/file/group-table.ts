@@ -16,9 +16,9 @@ import {
   RECORD_AT,
   RECORD_BYTES,
 } from './frame.ts'
-import { GroupEntries } from './group-entries.ts'
+import { GroupEntries } from './index/group-entries.ts'
+import { decodeIndex, decodeIndexHead, encodeIndex, type StoredGroup } from './index/segment-index.ts'
 import type { Segment } from './segment.ts'
-import { decodeIndex, decodeIndexHead, encodeIndex, type StoredGroup } from './segment-index.ts'
 
 /** A group without what only the files have. */
 export type RecoveredLog = Omit<RecoveredGroup, 'confEntries'>

@@ -3,12 +3,12 @@
 import { must } from '#base/assert'
 import type { EntryPiece } from '../../log-store.ts'
 import { damaged } from './damage.ts'
-import type { Stretch } from './group-entries.ts'
 import type { GroupLog } from './group-table.ts'
-import type { IndexPages } from './index-pages.ts'
+import type { Stretch } from './index/group-entries.ts'
+import type { IndexPages } from './index/index-pages.ts'
+import { ROW_BYTES } from './index/segment-index.ts'
 import type { ReadSource } from './read.ts'
 import { type Segment, segmentAt } from './segment.ts'
-import { ROW_BYTES } from './segment-index.ts'
 
 /** Reading this much that nobody asked for is cheaper than another call. */
 const GAP_BYTES_MAX = 64 * 1024

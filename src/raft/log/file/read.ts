@@ -7,11 +7,11 @@ import { crc32c } from '#base/binary/crc32c'
 import type { Entry, LogIndex } from '../../core/message.ts'
 import { damaged } from './damage.ts'
 import { entryKindOf, type LogPosition } from './frame.ts'
-import type { Stretch } from './group-entries.ts'
 import type { GroupLog } from './group-table.ts'
-import type { IndexPages } from './index-pages.ts'
+import type { Stretch } from './index/group-entries.ts'
+import type { IndexPages } from './index/index-pages.ts'
+import { ROW_BYTES, termAt } from './index/segment-index.ts'
 import { type Segment, segmentAt } from './segment.ts'
-import { ROW_BYTES, termAt } from './segment-index.ts'
 
 /** Reading this much that nobody asked for is cheaper than another call. */
 const GAP_BYTES_MAX = 16 * 1024

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Election } from '../../../../src/raft/core/election.ts'
+import { Election } from '../../../../src/raft/core/vote/election.ts'
 
 const THREE = { incoming: [1, 2, 3], outgoing: [] }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ReadQueue } from '../../../../src/raft/core/read-index.ts'
+import { ReadQueue } from '../../../../src/raft/core/leader/read-index.ts'
 
 test('a read is served when its own index is applied, not that of an earlier one (R27, R29)', () => {
   const reads = new ReadQueue()

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Progress } from '../../../../src/raft/core/leader/progress.ts'
+import { Replication } from '../../../../src/raft/core/leader/replication.ts'
 import { RaftLog } from '../../../../src/raft/core/log.ts'
 import { Membership } from '../../../../src/raft/core/membership.ts'
 import { CONF_NONE } from '../../../../src/raft/core/message.ts'
 import { Outbox } from '../../../../src/raft/core/outbox.ts'
-import { Progress } from '../../../../src/raft/core/progress.ts'
-import { Replication } from '../../../../src/raft/core/replication.ts'
 import { WIDE_LIMITS } from './replica.ts'
 
 const LIMITS = { inflightMessagesMax: 2, inflightBytesMax: 1000 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { crc32c } from '#base/binary/crc32c'
-import { isSingleBitFlip } from '../../../../../src/raft/log/file/bit-damage.ts'
+import { isSingleBitFlip } from '../../../../../src/raft/log/file/check/bit-damage.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 
 describe('isSingleBitFlip', () => {

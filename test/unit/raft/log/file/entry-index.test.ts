@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { AssertionError } from '#base/assert'
-import { EntryIndex } from '../../../../../src/raft/log/file/entry-index.ts'
+import { EntryIndex } from '../../../../../src/raft/log/file/index/entry-index.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 
 const SEED = 41

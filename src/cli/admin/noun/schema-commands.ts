@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about the schemas that payloads of some topics have to fit.
-import { type Command, columns, command, operand, option } from './command.ts'
+import { type Command, columns, command, operand, option } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the schema: letters, digits, ".", "_" and "-"')
 

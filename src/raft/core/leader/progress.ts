@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the leader knows about the log of one replica, its own included, and what it may send to it (R23).
 import { assert } from '#base/assert'
-import { INDEX_NONE, type LogIndex } from './message.ts'
+import { INDEX_NONE, type LogIndex } from '../message.ts'
 
 /**
  * 'probe': it is not known where the logs part; one request at a time asks. 'replicate': entries are sent without waiting, within a window.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of `robustmq ctl archive restore`.
+
+import { parseCommandLine } from '../command-line.ts'
 import { ARCHIVE_RESTORE } from './archive-commands.ts'
-import { parseCommandLine } from './command-line.ts'
 
 export interface ArchiveRestoreOrder {
   /** Of the configuration. */

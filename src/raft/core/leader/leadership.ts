@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a replica does while it leads: heartbeats, reads, changes of the membership, handing over, and stepping down when it is cut off.
 
-import { type ConfChange, changedConf, encodeConfChange, LEAVE_JOINT } from './conf-change.ts'
-import type { Election } from './election.ts'
-import type { RaftLog } from './log.ts'
-import type { Membership } from './membership.ts'
-import type { AppendResponse, LogIndex, NodeId } from './message.ts'
-import type { RaftTiming } from './options.ts'
-import type { Outbox } from './outbox.ts'
+import { type ConfChange, changedConf, encodeConfChange, LEAVE_JOINT } from '../conf-change.ts'
+import type { RaftLog } from '../log.ts'
+import type { Membership } from '../membership.ts'
+import type { AppendResponse, LogIndex, NodeId } from '../message.ts'
+import type { RaftTiming } from '../options.ts'
+import type { Outbox } from '../outbox.ts'
+import type { Election } from '../vote/election.ts'
 import { type ReadNumber, ReadQueue } from './read-index.ts'
 import type { Replication } from './replication.ts'
 import { Transfer } from './transfer.ts'

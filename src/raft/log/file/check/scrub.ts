@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads what nobody reads, so that rot is found while other copies are still whole (L29): closed segments frame by frame, and their indexes. Changes nothing.
-import type { Pace } from '../../log-store.ts'
-import { SEGMENT_HEADER_BYTES } from './frame.ts'
+import type { Pace } from '../../../log-store.ts'
+import { SEGMENT_HEADER_BYTES } from '../frame.ts'
+import { decodeIndex } from '../index/segment-index.ts'
+import type { Segment } from '../segment.ts'
 import { inspectFrame, inspectSegmentHeader, isFlaw, Window } from './inspect.ts'
-import type { Segment } from './segment.ts'
-import { decodeIndex } from './segment-index.ts'
 
 export interface FileFlaw {
   /** The full path, for the operator. */

@@ -13,8 +13,8 @@
 import { must } from '#base/assert'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
-import type { GroupId, LogIndex, Term } from '../../core/message.ts'
-import type { LogPosition } from './frame.ts'
+import type { GroupId, LogIndex, Term } from '../../../core/message.ts'
+import type { LogPosition } from '../frame.ts'
 
 export const ROW_BYTES = 16
 export const PAGE_ROWS = 256

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { X509Certificate } from 'node:crypto'
 import { it } from 'node:test'
-import { describeCertificate } from '../../../../src/runtime/socket/client-certificate.ts'
+import { describeCertificate } from '../../../../src/runtime/tls/client-certificate.ts'
 
 const certificate = (subjectAltName: string | undefined, subject: string | undefined, commonName?: unknown): X509Certificate =>
   ({ subject, subjectAltName, toLegacyObject: () => ({ subject: { CN: commonName } }) }) as unknown as X509Certificate

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about Kafka topics and consumer groups.
-import { type Command, columns, command, operand, option } from './command.ts'
+import { type Command, columns, command, operand, option } from '../command.ts'
 
 const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
 const GROUP = operand('GROUP', 'path.name', 'Id of the consumer group')

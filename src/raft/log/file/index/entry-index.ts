@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where the entries of one group are in the file that is written to: 25 bytes of memory for each, so that terms and positions never cost a read.
 import { assert } from '#base/assert'
-import type { LogIndex, Term } from '../../core/message.ts'
-import type { LogPosition } from './frame.ts'
+import type { LogIndex, Term } from '../../../core/message.ts'
+import type { LogPosition } from '../frame.ts'
 import type { TermStart } from './segment-index.ts'
 
 const CAPACITY_MIN = 16

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Terms, votes, roles and the election timer of one replica (R10, R12, R16). What a role does with its log is elsewhere.
 import { assert } from '#base/assert'
-import { NODE_NONE, type NodeId, type Term } from './message.ts'
-import { type VoteResult, type VoterSets, voteResult } from './quorum.ts'
+import { NODE_NONE, type NodeId, type Term } from '../message.ts'
+import { type VoteResult, type VoterSets, voteResult } from '../quorum.ts'
 
 /** A 'preCandidate' asks whether it would be elected, before it disturbs anybody with a new term (R13). */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about the node that answers, where messages are stored, and who may use the admin API.
+
+import { type Command, columns, command, operand, option } from '../command.ts'
 import { NODE } from './client-commands.ts'
-import { type Command, columns, command, operand, option } from './command.ts'
 
 const OTHER_NODE = option('node NODE', 'query.node', 'Of this node, in place of the one that answers', 'number')
 const TOPIC = operand('TOPIC', 'path.topic', 'Topic')

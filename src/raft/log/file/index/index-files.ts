@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The index files beside the segments. One gets its name when it is durable, so what has a name was whole once; and all of them may be removed.
 import type { Disk } from '#base/port/disk'
-import { type LogPosition, segmentName } from './frame.ts'
-import type { Segment } from './segment.ts'
+import { type LogPosition, segmentName } from '../frame.ts'
+import type { Segment } from '../segment.ts'
 
 const INDEX_NAME = /^\d{20}\.index$/
 /** Of an index that is being written. */

@@ -2,7 +2,7 @@
 // Linearizable reads without a write (R26-R29). A read is numbered by the leader, learns the commit index that stood when it arrived, waits until a
 // majority has said after that moment that it still leads, and is served once the index is applied.
 import { assert } from '#base/assert'
-import type { LogIndex } from './message.ts'
+import type { LogIndex } from '../message.ts'
 
 /** Numbered from 1, increasing, never taken from a caller (R28). */
 export type ReadNumber = number

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The hand-over of leadership to a chosen voter (R37): proposals stop, it is brought up to date, and told to campaign at once. If it does not take
 // over within an election timeout, everything goes on as before.
-import { NODE_NONE, type NodeId } from './message.ts'
+import { NODE_NONE, type NodeId } from '../message.ts'
 
 export class Transfer {
   #to: NodeId = NODE_NONE

@@ -3,8 +3,8 @@
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Segment } from '../segment.ts'
 import type { Stretch } from './group-entries.ts'
-import type { Segment } from './segment.ts'
 import { isPageSound, pageOf, ROW_BYTES } from './segment-index.ts'
 
 /** 4 KiB each. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about connectors, which carry messages to and from other systems.
-import { type Command, columns, command, operand, option } from './command.ts'
+import { type Command, columns, command, operand, option } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
 const KEYS = 'Keys of a [[connector]] table of the configuration'

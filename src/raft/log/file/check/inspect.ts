@@ -2,7 +2,6 @@
 // Whether the bytes at a place of a segment are the frame that belongs there, and if not, whether an interrupted write can have left them (R45).
 import { crc32c } from '#base/binary/crc32c'
 import type { DiskFile } from '#base/port/disk'
-import { flippedByte, isSingleBitFlip } from './bit-damage.ts'
 import {
   decodeFrameHeader,
   decodeSegmentHeader,
@@ -17,7 +16,8 @@ import {
   RECORD_BYTES,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
-} from './frame.ts'
+} from '../frame.ts'
+import { flippedByte, isSingleBitFlip } from './bit-damage.ts'
 
 const WINDOW_BYTES = 1024 * 1024
 /** The smallest piece that a disk writes whole or not. */

@@ -5,8 +5,8 @@ import { createServer, type Server, type TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate, TlsMaterial, VerifyClient } from '#base/port/network'
 import { Complaint } from '../complaint.ts'
+import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from '../socket/socket.ts'
 import { clientCertificateOf } from './client-certificate.ts'
-import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from './socket.ts'
 import { contextFor, type Identities, prepareIdentities } from './tls-material.ts'
 
 const COMPLAINT_MS_MIN = 60_000

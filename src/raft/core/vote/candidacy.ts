@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a replica comes to lead: when it stands for election, whom it asks, and what it answers to others who ask (R12-R18).
 import { must } from '#base/assert'
-import type { Answer } from './answer.ts'
+import type { Answer } from '../answer.ts'
+import type { RaftLog } from '../log.ts'
+import type { Membership } from '../membership.ts'
+import type { NodeId, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from '../message.ts'
+import type { Outbox } from '../outbox.ts'
 import type { Election } from './election.ts'
-import type { RaftLog } from './log.ts'
-import type { Membership } from './membership.ts'
-import type { NodeId, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './message.ts'
-import type { Outbox } from './outbox.ts'
 
 export interface CandidacyOptions {
   readonly node: NodeId

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about who may connect by MQTT, and what they may do.
-import { type Command, columns, command, operand, option } from './command.ts'
+import { type Command, columns, command, operand, option } from '../command.ts'
 
 const USER = operand('USERNAME', 'path.username', 'Name of the user')
 const HASH = option('password-hash HASH', 'body.passwordHash', 'In place of a password, as robustmq --hash-password writes it')

@@ -2,10 +2,10 @@
 // Where the entries of one group are: those of the segment that is written to one by one in memory, those of closed segments as one stretch for each
 // segment, whose rows are in the index file. So memory grows with segments, not with entries, and terms still never cost a read.
 import { assert, must } from '#base/assert'
-import type { LogIndex, Term } from '../../core/message.ts'
+import type { LogIndex, Term } from '../../../core/message.ts'
+import { type LogPosition, RECORD } from '../frame.ts'
+import type { Segment } from '../segment.ts'
 import { EntryIndex } from './entry-index.ts'
-import { type LogPosition, RECORD } from './frame.ts'
-import type { Segment } from './segment.ts'
 import { type IndexSource, ROW_BYTES, type StoredGroup, termAt } from './segment-index.ts'
 
 /** What a stretch takes in memory, about. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about archives.
-import { type Command, columns, command, operand, option } from './command.ts'
+import { type Command, columns, command, operand, option } from '../command.ts'
 
 const ARCHIVE_COLUMNS = columns(
   'ARCHIVE name',

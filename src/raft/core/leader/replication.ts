@@ -2,14 +2,14 @@
 // The leader's work: knows what each replica has made durable, from that what is committed, and sends everyone what they lack (R20-R24).
 import { assert, must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
-import { membersOf } from './conf-change.ts'
-import { entryCostBytes, type RaftLog } from './log.ts'
-import { AcknowledgedMarks } from './log-lost.ts'
-import type { Membership } from './membership.ts'
-import { type AppendResponse, type Entry, INDEX_NONE, type LogIndex, type NodeId, TERM_NONE, type Term } from './message.ts'
-import type { Outbox } from './outbox.ts'
+import { membersOf } from '../conf-change.ts'
+import { entryCostBytes, type RaftLog } from '../log.ts'
+import { AcknowledgedMarks } from '../log-lost.ts'
+import type { Membership } from '../membership.ts'
+import { type AppendResponse, type Entry, INDEX_NONE, type LogIndex, type NodeId, TERM_NONE, type Term } from '../message.ts'
+import type { Outbox } from '../outbox.ts'
+import { committedIndex, voteResult } from '../quorum.ts'
 import { type InflightLimits, Progress } from './progress.ts'
-import { committedIndex, voteResult } from './quorum.ts'
 
 export interface ReplicationLimits extends InflightLimits {
   /** Of the entries of one message; one entry is always sent. */
