@@ -250,24 +250,24 @@ export class EngineCluster {
     await Promise.all([this.#replicas.catchUp(logs), this.passing.known(), this.#catalogue.catchUp([CATALOGUE])])
   }
 
-  /** Asks the leader of the log, whoever that is by then. Goes on without one after a while, since what is acknowledged is in the metadata. */
-  async retainedUpTo(log: LogId, position: Position): Promise<void> {
+  /** Asks the leader of the log, whoever that is by then. Resolves with false when none has answered for a while: what is acknowledged is in the metadata all the same. */
+  async retainedUpTo(log: LogId, position: Position): Promise<boolean> {
     const giveUpAtMs = this.#clock.monotonic() + RETAINED_MS_MAX
     while (this.#replicas.has(log)) {
       const leader = this.#replicas.leaderOf(log)
       try {
-        if (leader === this.#options.node) return await this.#logs.retainedUpTo(log, position)
-        if (leader !== NOBODY) {
+        if (leader === this.#options.node) await this.#logs.retainedUpTo(log, position)
+        else if (leader !== NOBODY)
           await this.#options.client.unary(leader, `${LOG_SERVICE}/${RETAINED_CALL}`, encodePlace(log, position), RETAINED_MS_MAX)
-          return
-        }
+        if (leader !== NOBODY) return true
       } catch (error) {
         // A leader that is stopping is followed by another one.
         if (!isPlatformError(error) || (error.code === ERROR_CODES.stopping && leader === this.#options.node)) throw error
       }
-      if (this.#clock.monotonic() >= giveUpAtMs) return
+      if (this.#clock.monotonic() >= giveUpAtMs) break
       await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
     }
+    return false
   }
 
   readonly #look = (): void => {

@@ -8,6 +8,7 @@ import type { Logger } from '#base/port/logger'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient, RetainedWrite } from '#contract/client/meta-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { RetainedConfirmations } from './retained-confirmations.ts'
 
 const CALL_WRITES_MAX = 1024
 const CALL_BYTES_MAX = 1024 * 1024
@@ -36,6 +37,7 @@ interface Pending {
 }
 
 export class RetainedView {
+  readonly confirmations = new RetainedConfirmations()
   readonly #log: LogId
   readonly #meta: Pick<MetaClient, 'retain'>
   readonly #ports: RetainedViewPorts
@@ -56,13 +58,16 @@ export class RetainedView {
     this.#readAgain = readAgain
   }
 
-  /** Continues from the stored watermark. */
-  begin(watermark: Position): void {
+  /** Continues from the stored watermark. `end`: of the log. */
+  begin(watermark: Position, end: Position): void {
     this.#watermark = watermark
+    this.confirmations.suspect(end)
+    this.confirmations.confirm(watermark)
   }
 
   /** The leader says that the values of all records before `position` are in meta. */
   told(position: Position): void {
+    this.confirmations.confirm(position)
     if (!this.#leading) this.#watermark = Math.max(this.#watermark, position)
   }
 
@@ -94,6 +99,7 @@ export class RetainedView {
 
   /** Takes the retained records of a committed batch. */
   add(batch: RecordBatch): void {
+    this.confirmations.suspect(batch.basePosition + batch.recordCount)
     if (!this.#leading) return
     this.#pending.push({
       base: batch.basePosition,

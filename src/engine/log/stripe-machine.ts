@@ -235,7 +235,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.stored?.writer.begin(state, sequences)
     this.tail.begin(state.end)
     if (this.stored === undefined) this.tail.storedTo(Number.POSITIVE_INFINITY)
-    this.retained.begin(state.retainedUpTo)
+    this.retained.begin(state.retainedUpTo, state.end)
     this.#chain.breakOff()
     this.#appliedIndex = state.appliedIndex
     this.#tablesIndex = state.tablesIndex ?? 0

@@ -50,7 +50,7 @@ import { Upkeep } from './care/upkeep.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
-import { LogReader, requireLed, retainedHere } from './log-reader.ts'
+import { LogReader, requireLed, retainedForOthers, retainedHere } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import { memoryLogsOf, withPassing } from './memory-logs.ts'
 import { createOwnLogs } from './own/create-own-logs.ts'
@@ -368,8 +368,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   retainedUpTo(log: LogId, position: Position): Promise<void> {
-    const own = this.#table.get(log)?.machine.log ?? log
-    return this.#cluster?.has(own) === true ? this.#cluster.retainedUpTo(own, position) : retainedHere(this.#table.get(own), position)
+    const stripe = this.#table.get(log)
+    const cluster = this.#cluster
+    if (stripe === undefined || cluster?.has(stripe.machine.log) !== true) return retainedHere(stripe, position)
+    const { log: own, end, retained } = stripe.machine
+    return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted))
   }
 
   #shareLog(machine: StripeMachine): ShareLog {
@@ -412,7 +415,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return new EngineCluster(this.#ports, options, {
       searches,
       replicaOf: (log) => this.#table.get(log),
-      retainedUpTo: (log, position) => retainedHere(this.#table.get(log), position),
+      retainedUpTo: (log, position) => retainedForOthers(this.#table.get(log), position),
       reads:
         this.#options.keepsRecords === false
           ? undefined

@@ -158,3 +158,10 @@ export async function retainedHere(stripe: Stripe | undefined, position: Positio
     }),
   )
 }
+
+/** The same for a replica that may have applied more than this leader: it asks again when the records are here. */
+export async function retainedForOthers(stripe: Stripe | undefined, position: Position): Promise<void> {
+  if (stripe !== undefined && position > stripe.machine.end)
+    throw new PlatformError(ERROR_CODES.notReady, `the leader of log ${stripe.machine.log} has not applied all of it yet; try again`)
+  await retainedHere(stripe, position)
+}

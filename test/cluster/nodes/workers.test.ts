@@ -125,3 +125,20 @@ test('the node answers for its workers', async (context) => {
   })
   assert.equal((await fetchText(server, '/health/ready')).status, 200)
 })
+
+test('subscriptions get the retained message without a call to the node for each of them', async (context) => {
+  const server = await serve(context)
+  const { client } = await RawClient.connect(server.port, 'subscriber')
+  context.after(() => client.destroy())
+  client.send({ cmd: 'publish', topic: 'state', payload: 'on', qos: 1, messageId: 1, dup: false, retain: true })
+  await client.next('puback')
+  const before = await metric(server, 'robustmq_grpc_calls_total')
+  const count = 500
+  for (let messageId = 1; messageId <= count; messageId++) {
+    client.send({ cmd: 'subscribe', messageId, subscriptions: [{ topic: 'state', qos: 0 }] })
+    await client.next('suback')
+    assert.equal(String((await client.next('publish')).payload), 'on')
+  }
+  const calls = (await metric(server, 'robustmq_grpc_calls_total')) - before
+  assert.ok(calls < count, `${calls} calls`)
+})

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+// When a replica that does not lead asks the leader whether retained values are in the metadata (D-468).
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ERROR_CODES } from '#base/error-code'
+import { RetainedView } from '../../../../src/engine/log/retained-view.ts'
+import { retainedForOthers } from '../../../../src/engine/service/log-reader.ts'
+import { batchOf, FakeMeta, ManualClock, settled } from '../engine-node.ts'
+
+/** Of a log whose replica begins with `end` records, of which those before `watermark` are known to be in the metadata. */
+function follower(watermark = 0, end = 0) {
+  const ports = { clock: new ManualClock(), logger: { log: () => {}, scope: () => assert.fail('a scope') }, crash: assert.ifError }
+  const view = new RetainedView(1, new FakeMeta(), ports as never, () => assert.fail('a follower reads nothing again'))
+  view.begin(watermark, end)
+  const asked: { position: number; answer: (isConfirmed: boolean | Promise<boolean>) => void }[] = []
+  const ask = (position: number): Promise<boolean> => new Promise((answer) => asked.push({ position, answer }))
+  let logEnd = end
+  const apply = (count: number, retain: boolean): void => {
+    const batch = batchOf(Array.from({ length: count }, () => ({ topic: 'a', retain })))
+    batch.stamp(logEnd, 0, 1)
+    logEnd += count
+    if (batch.hasRetained) view.add(batch)
+  }
+  const subscribe = (position = logEnd): { isDone: boolean; done: Promise<void> } => {
+    const waiting = { isDone: false, done: view.confirmations.until(position, logEnd, ask) }
+    waiting.done.then(
+      () => Object.assign(waiting, { isDone: true }),
+      () => {},
+    )
+    return waiting
+  }
+  return { view, asked, apply, subscribe, positions: () => asked.map(({ position }) => position) }
+}
+
+test('a log without retained records is never asked about', async () => {
+  const { apply, subscribe, positions } = follower()
+  apply(100, false)
+  await subscribe().done
+  assert.deepEqual(positions(), [])
+})
+
+test('subscriptions after a retained record wait for one answer together, and later ones for none', async () => {
+  const { apply, subscribe, asked, positions } = follower()
+  apply(2, true)
+  const first = subscribe()
+  apply(5, false)
+  const second = subscribe()
+  await settled()
+  assert.deepEqual([first.isDone, second.isDone], [false, false])
+  asked[0]?.answer(true)
+  await Promise.all([first.done, second.done, subscribe().done])
+  assert.deepEqual(positions(), [2])
+})
+
+test('an answer about earlier records does not count for a retained record that came since', async () => {
+  const { apply, subscribe, asked, positions } = follower()
+  apply(1, true)
+  const first = subscribe()
+  apply(1, true)
+  const second = subscribe()
+  asked[0]?.answer(true)
+  await first.done
+  const third = subscribe()
+  await settled()
+  assert.deepEqual([second.isDone, third.isDone], [false, false])
+  asked[1]?.answer(true)
+  await Promise.all([second.done, third.done])
+  assert.deepEqual(positions(), [1, 2])
+})
+
+test('records that the replica began with, or does not have yet, may be retained', () => {
+  const { subscribe, positions } = follower(10, 50)
+  subscribe(10)
+  subscribe(50)
+  subscribe(70)
+  assert.deepEqual(positions(), [50, 70])
+})
+
+test('the mark that the leader writes into the log is an answer too', async () => {
+  const { view, apply, subscribe, positions } = follower()
+  apply(3, true)
+  view.told(3)
+  await subscribe().done
+  assert.deepEqual(positions(), [])
+})
+
+test('a leader that was asked in vain, or has failed, is asked again by the next subscription', async () => {
+  const { apply, subscribe, asked, positions } = follower()
+  apply(1, true)
+  const unanswered = subscribe()
+  asked[0]?.answer(false)
+  await unanswered.done
+  const failed = subscribe()
+  asked[1]?.answer(Promise.reject(new Error('stopping')))
+  await assert.rejects(failed.done, /stopping/)
+  subscribe()
+  assert.deepEqual(positions(), [1, 1, 1])
+})
+
+test('a leader confirms nothing of records that it has not applied yet', async () => {
+  const { view } = follower(5, 5)
+  view.lead(5)
+  const leader = { leading: true, isHeld: false, machine: { log: 1, end: 5, retained: view } } as never
+  await retainedForOthers(leader, 5)
+  await assert.rejects(retainedForOthers(leader, 6), { code: ERROR_CODES.notReady })
+})
