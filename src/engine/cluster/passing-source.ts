@@ -39,6 +39,8 @@ export class PassingSource implements DuplexListener {
   #timer: Timer | undefined
   #reopenMs = REOPEN_MS_MIN
   #change = 0
+  /** The last change that the node has confirmed. */
+  #knownChange = 0
   #waiters: Waiter[] = []
   /** Since when the node has not answered; undefined while it does. */
   #silentSinceMs: number | undefined
@@ -84,6 +86,7 @@ export class PassingSource implements DuplexListener {
 
   /** Resolves when the node knows all that it was told, or has been silent for too long to be waited for. */
   known(): Promise<void> {
+    if (this.answers && this.#knownChange === this.#change) return Promise.resolve()
     const silentMs = this.#silentSinceMs === undefined ? 0 : this.#clock.monotonic() - this.#silentSinceMs
     if (silentMs >= PATIENCE_MS) return Promise.resolve()
     return new Promise((resolve) => {
@@ -127,6 +130,7 @@ export class PassingSource implements DuplexListener {
   }
 
   #onWanted(upToChange: number): void {
+    this.#knownChange = upToChange
     this.#silentSinceMs = undefined
     this.#reopenMs = REOPEN_MS_MIN
     const known = this.#waiters.filter(({ change }) => change <= upToChange)

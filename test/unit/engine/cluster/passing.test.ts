@@ -154,3 +154,23 @@ test('overtaken messages are dropped, whether they are taken already or still on
   logs.commit()
   assert.deepEqual(delivered, ['t/b at 1', 't/c at 0', 't/a at 1'])
 })
+
+test('a subscription waits for the other node only when its filter is news there', async () => {
+  const { receiver, carry, settle } = await setUp()
+  const subscribe = (filter: string): { isKnown: boolean } => {
+    const subscription = { isKnown: false }
+    receiver.add(filter)
+    void receiver.known().then(() => Object.assign(subscription, { isKnown: true }))
+    return subscription
+  }
+  const again = subscribe('t/#')
+  await settle()
+  assert.equal(again.isKnown, true)
+  const first = subscribe('u/#')
+  await settle()
+  const second = subscribe('u/#')
+  await settle()
+  assert.deepEqual([first.isKnown, second.isKnown], [false, false])
+  await carry()
+  assert.deepEqual([first.isKnown, second.isKnown], [true, true])
+})
