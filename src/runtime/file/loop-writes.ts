@@ -6,8 +6,12 @@
 const BYTES_MAX = 32 * 1024
 /** After a slower sync the trip is a small part of the wait anyway. */
 const QUICK_MS = 10
+/** A sync says nothing about the disk for longer, and the end of the file may have left the page cache by then. */
+const TRUST_MS = 1_000
 /** How long no file is written by the loop after a write has held it up. */
 const DISTRUST_MS = 60_000
+
+export const NO_TRUST = Number.NEGATIVE_INFINITY
 
 /** One for all files of a disk. */
 export class LoopWrites {
@@ -19,9 +23,16 @@ export class LoopWrites {
     this.now = now
   }
 
-  /** `syncMs`: how long the sync has taken that this write follows. */
-  allows(bytes: number, syncMs: number): boolean {
-    return bytes <= BYTES_MAX && syncMs <= QUICK_MS && this.now() >= this.#distrustEndMs
+  /** A sync has just ended. Returns until when the loop may make the next write of its file. */
+  trustAfterSync(beganMs: number): number {
+    const nowMs = this.now()
+    return nowMs - beganMs <= QUICK_MS ? nowMs + TRUST_MS : NO_TRUST
+  }
+
+  /** `trustEndMs`: what `trustAfterSync` has said of the file. */
+  allows(bytes: number, trustEndMs: number): boolean {
+    const nowMs = this.now()
+    return bytes <= BYTES_MAX && nowMs < trustEndMs && nowMs >= this.#distrustEndMs
   }
 
   /** A write on the loop has just ended. */

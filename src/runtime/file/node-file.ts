@@ -5,7 +5,7 @@ import { byteCountOf, withoutPrefix } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import type { DiskFile } from '#base/port/disk'
 import { fileError } from './file-error.ts'
-import type { LoopWrites } from './loop-writes.ts'
+import { type LoopWrites, NO_TRUST } from './loop-writes.ts'
 
 /** Buffers that one system call takes: IOV_MAX of Linux and macOS. */
 const VECTOR_COUNT_MAX = 1024
@@ -21,8 +21,8 @@ export class NodeFile implements DiskFile {
   #begun = 0
   /** Those that the thread pool has not finished. They hold locks of the file, for which the loop must not wait. */
   #underWay = 0
-  /** How long the last sync took. Infinity once anything else has been begun since it began. */
-  #syncMs = Number.POSITIVE_INFINITY
+  /** Until when the loop may make the next write. Only a sync beside which nothing else was done gives such a time. */
+  #trustEndMs = NO_TRUST
 
   /** Without `loopWrites` every write goes through the thread pool. */
   constructor(path: string, full: string, handle: promises.FileHandle, loopWrites?: LoopWrites) {
@@ -72,11 +72,11 @@ export class NodeFile implements DiskFile {
   }
 
   async write(offset: number, buffers: readonly Buffer[]): Promise<void> {
-    const syncMs = this.#syncMs
+    const trustEndMs = this.#trustEndMs
     this.#begin()
     try {
       const bytes = byteCountOf(buffers)
-      const taken = buffers.length <= VECTOR_COUNT_MAX ? this.#writeOnLoop(offset, buffers, bytes, syncMs) : 0
+      const taken = buffers.length <= VECTOR_COUNT_MAX ? this.#writeOnLoop(offset, buffers, bytes, trustEndMs) : 0
       if (taken < bytes) await this.#writeInPool(offset + taken, withoutPrefix(buffers, taken))
     } catch (cause) {
       throw this.#error('write', cause)
@@ -88,12 +88,11 @@ export class NodeFile implements DiskFile {
   async sync(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     const number = this.#begin()
-    const clock = this.#loopWrites
-    const beganMs = clock?.now() ?? 0
+    const beganMs = this.#loopWrites?.now() ?? 0
     try {
       // Writes the size too: POSIX asks of fdatasync all metadata that is needed to read the data back.
       await this.#handle.datasync()
-      if (clock !== undefined && this.#begun === number && this.#underWay === 1) this.#syncMs = clock.now() - beganMs
+      if (this.#begun === number && this.#underWay === 1) this.#trustEndMs = this.#loopWrites?.trustAfterSync(beganMs) ?? NO_TRUST
     } catch (cause) {
       this.#failure = this.#error('sync', cause)
       throw this.#failure
@@ -123,15 +122,15 @@ export class NodeFile implements DiskFile {
 
   /** Returns the number of what is begun. */
   #begin(): number {
-    this.#syncMs = Number.POSITIVE_INFINITY
+    this.#trustEndMs = NO_TRUST
     this.#underWay++
     return ++this.#begun
   }
 
   /** Returns how many bytes were written: none when the write is one for the thread pool. */
-  #writeOnLoop(offset: number, buffers: readonly Buffer[], bytes: number, syncMs: number): number {
+  #writeOnLoop(offset: number, buffers: readonly Buffer[], bytes: number, trustEndMs: number): number {
     const loopWrites = this.#loopWrites
-    if (bytes === 0 || loopWrites?.allows(bytes, syncMs) !== true) return 0
+    if (bytes === 0 || loopWrites?.allows(bytes, trustEndMs) !== true) return 0
     const beganMs = loopWrites.now()
     try {
       return writevSync(this.#handle.fd, buffers, offset)

@@ -53,13 +53,17 @@ test('a large write goes to the pool, and so does one of more pieces than a syst
   assert.equal(await placeOfWrite(0, Buffer.alloc(100_000)), 'pool')
 })
 
-test('the loop does not write after a slow sync', async (context) => {
+test('the loop does not write after a slow sync, nor long after a quick one', async (context) => {
   const { file, time, placeOfWrite } = await openFile(context)
   time.stepMs = 30
   await file.sync()
   time.stepMs = 0
   assert.equal(await placeOfWrite(), 'pool')
   await file.sync()
+  time.nowMs += 1_000
+  assert.equal(await placeOfWrite(), 'pool')
+  await file.sync()
+  time.nowMs += 900
   assert.equal(await placeOfWrite(), 'loop')
 })
 
