@@ -159,7 +159,7 @@ export async function retainedHere(stripe: Stripe | undefined, position: Positio
   )
 }
 
-/** The same for a replica that may have applied more than this leader: it asks again when the records are here. */
+/** Answers another replica as `retainedHere` does. Rejects with notReady while that replica has applied more of the log than this leader. */
 export async function retainedForOthers(stripe: Stripe | undefined, position: Position): Promise<void> {
   if (stripe !== undefined && position > stripe.machine.end)
     throw new PlatformError(ERROR_CODES.notReady, `the leader of log ${stripe.machine.log} has not applied all of it yet; try again`)
