@@ -66,6 +66,10 @@ for (const { storage, model } of [
       server = await ServerProcess.start(options)
       for (const publisher of publishers) await publisher.connect(server.port)
     }
+    const startAgainAfter = async (error: unknown): Promise<void> => {
+      if ((await Promise.race([server.exited, sleep(10_000)])) === undefined) throw error
+      await startAgain()
+    }
     const untilServed = async (): Promise<void> => {
       const served = untilMore(publishers, 500).then(() => true)
       if ((await Promise.race([served, server.exited])) === true) return
@@ -78,11 +82,12 @@ for (const { storage, model } of [
         await holdOut(server, disk)
         disk.clear()
       } catch (error) {
-        if ((await Promise.race([server.exited, sleep(10_000)])) === undefined) throw error
-        await startAgain()
+        await startAgainAfter(error)
       }
     }
     await untilServed()
+    // Messages are acknowledged before RocksDB has them, so its failure may show only now: a subscription is answered after it was written there.
+    await subscribeAndLeave(server.port, 'witness', 1, 'nothing').catch(startAgainAfter)
     assert.ok(ends <= 2, 'it ends once at most for each time that the disk is full')
     context.diagnostic(`${countAcknowledged(publishers)} acknowledged`)
     for (const publisher of publishers) publisher.destroy()
