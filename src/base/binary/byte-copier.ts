@@ -37,18 +37,13 @@ export class ByteCopier {
   readonly #source = new RepeatedView()
   readonly #target = new RepeatedView()
 
-  /** As `copyBytes`. Keeps both buffers alive until the next call, or until `forget`. */
+  /** As `copyBytes`. Keeps both buffers alive until the next call. */
   copy(target: Buffer, to: number, source: Buffer, start: number, end: number): number {
     if (end - start > BY_VIEW_MAX) return copyBytes(target, to, source, start, end)
     const sourceView = this.#source.of(source)
     const targetView = sourceView && this.#target.of(target)
     if (sourceView === undefined || targetView === undefined) return copyBytes(target, to, source, start, end)
     return copyByViews(targetView, to, sourceView, start, end)
-  }
-
-  forget(): void {
-    this.#source.forget()
-    this.#target.forget()
   }
 }
 

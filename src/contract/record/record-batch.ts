@@ -195,8 +195,8 @@ function parseTopics(bytes: Buffer): string[] {
 }
 
 function topicPlacesOf({ bytes, topics, recordsEnd }: RecordBatch): readonly number[] {
-  const places = [recordsEnd]
-  for (let at = recordsEnd; places.length < topics.length; places.push(at)) at += 2 + getUint16(bytes, at)
+  const places: number[] = []
+  for (let at = recordsEnd; places.length < topics.length; at += 2 + getUint16(bytes, at)) places.push(at)
   return places
 }
 

@@ -55,7 +55,7 @@ export class DuplexStream implements RpcDuplex {
       onBreak: (error) => this.break(error),
     })
     if (this.#isPaused && !this.#isOver) wire.pause()
-    this.#flushNow()
+    this.#flush()
   }
 
   /** Nothing goes either way any more. */
@@ -152,7 +152,11 @@ export class DuplexStream implements RpcDuplex {
   readonly #flushNow = (): void => {
     this.#isFlushing = false
     this.#flush()
-    this.#tellDrain()
+  }
+
+  readonly #onWritten = (): void => {
+    this.#isWriting = false
+    this.#flush()
   }
 
   #flush(): void {
@@ -160,19 +164,10 @@ export class DuplexStream implements RpcDuplex {
       const message = this.#packer.take()
       if (message === undefined) {
         if (this.#isOver) this.#wire.end()
-        return
+        break
       }
       this.#isWriting = !this.#wire.write(message, this.#onWritten)
     }
-  }
-
-  readonly #onWritten = (): void => {
-    this.#isWriting = false
-    this.#flush()
-    this.#tellDrain()
-  }
-
-  #tellDrain(): void {
     if (!this.#isFull || this.#isOver || this.#packer.bytes > WAITING_BYTES_MAX / 2) return
     this.#isFull = false
     this.#listener?.onDrain()

@@ -88,10 +88,7 @@ export class SocketWire implements CallerWire, ServedWire {
 
   write(message: Gathered, written: () => void): boolean {
     this.#unreportedBytes += byteCountOf(message)
-    if (!this.#say(KIND.message, message, written)) return false
-    if (this.#unreportedBytes < WINDOW_BYTES) return true
-    this.#held.push(written)
-    return false
+    return this.#say(KIND.message, message, written) && this.#hasRoomOrHolds(written)
   }
 
   pause(): void {
@@ -141,14 +138,19 @@ export class SocketWire implements CallerWire, ServedWire {
   /** All pieces leave in one system call. */
   #giveToStream(pieces: readonly Buffer[], written: (() => void) | undefined): void {
     const left = (error?: Error | null): void => {
-      if (error != null || written === undefined) return
-      if (this.#unreportedBytes < WINDOW_BYTES) written()
-      else this.#held.push(written)
+      if (error == null && written !== undefined && this.#hasRoomOrHolds(written)) written()
     }
     const socket = this.#socket
     socket.cork()
     for (let at = 0; at < pieces.length; at++) socket.write(pieces[at] as Buffer, at === pieces.length - 1 ? left : undefined)
     socket.uncork()
+  }
+
+  /** False when the reader has no room: then `written` is called once it has. */
+  #hasRoomOrHolds(written: () => void): boolean {
+    if (this.#unreportedBytes < WINDOW_BYTES) return true
+    this.#held.push(written)
+    return false
   }
 
   #break(error: PlatformError): void {
