@@ -8,6 +8,7 @@ import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, type DeadLetter, PASSWORD } from '../connector-api.ts'
+import { eventually } from '../eventually.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 interface Arrived {
@@ -42,13 +43,12 @@ test('dead letters go through the connector again, and are none any more when th
   const options = { directory: temporaryDirectory(context), settings: [`admin.password=${PASSWORD}`], context }
   const node = await ServerProcess.start(options)
   let api = await ConnectorApi.login(node.httpPort)
-  const untilLetters = async (isSo: (letters: readonly DeadLetter[]) => boolean): Promise<readonly DeadLetter[]> => {
-    for (;;) {
+  const untilLetters = (isSo: (letters: readonly DeadLetter[]) => boolean): Promise<readonly DeadLetter[]> =>
+    eventually(async () => {
       const letters = await api.deadLetters('hook')
-      if (isSo(letters)) return letters
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
-  }
+      assert.ok(isSo(letters), `the dead letters are ${JSON.stringify(letters)}`)
+      return letters
+    })
   const payloads = (letters: readonly DeadLetter[]): readonly string[] => letters.map(({ payload }) => payload)
 
   const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`
@@ -57,7 +57,8 @@ test('dead letters go through the connector again, and are none any more when th
   const userProperties = { unit: 'C' }
   for (const payload of ['1', 'a', 'b', 'c', '2']) await client.publishAsync('plant/1', payload, { qos: 2, properties: { userProperties } })
   await client.endAsync()
-  const letters = await untilLetters(({ length }) => length === 3)
+  // The target must have taken the last message before it changes its mind, or that one becomes a dead letter too.
+  const letters = await untilLetters(({ length }) => length === 3 && arrived.length === 2)
   assert.deepEqual(payloads(letters), ['c', 'b', 'a'])
   assert.equal(letters[0]?.reason, '422 no number: c')
 
