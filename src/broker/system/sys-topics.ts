@@ -3,7 +3,7 @@
 // they look retained, and no value is stored anywhere.
 import type { Clock, Timer } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
-import type { RetainedValue } from '#contract/client/meta-client'
+import type { RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import { SYSTEM_UID, type SystemPublisher } from '#messaging'
 
 export interface SystemValue {
@@ -52,15 +52,13 @@ export class SystemTopics {
     this.#arm()
   }
 
-  /** As MetaClient.retained. Only filters that begin with $SYS can match one of these [MQTT-4.7.2-1]. */
-  async retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]> {
-    if (this.#intervalMs === 0) return []
-    const page: RetainedValue[] = []
-    for (const { topic, read } of this.#values) {
-      if (page.length === count) break
-      if ((after === undefined || topic > after) && matches(filter, topic)) page.push(retainedOf(topic, read(), nowMs))
+  /** As that of MetaClient. Only filters that begin with $SYS can match one of these [MQTT-4.7.2-1]. */
+  async retainedReader(filter: string): Promise<RetainedReader> {
+    return async (after, count, nowMs) => {
+      const told = this.#intervalMs === 0 ? [] : this.#values
+      const left = told.filter(({ topic }) => (after === undefined || topic > after) && matches(filter, topic))
+      return { values: left.slice(0, count).map(({ topic, read }) => retainedOf(topic, read(), nowMs)), isLast: left.length <= count }
     }
-    return page
   }
 
   #arm(): void {

@@ -86,6 +86,16 @@ export interface RetainedValue extends RetainedMessage {
   readonly position: number
 }
 
+export interface RetainedPage {
+  /** By topic, expired ones left out. Empty only when it is the last page. */
+  readonly values: readonly RetainedValue[]
+  /** False says only that there may be more. */
+  readonly isLast: boolean
+}
+
+/** Reads the retained messages of one filter after a topic: at most `count`, and fewer when they are large. */
+export type RetainedReader = (after: string | undefined, count: number, nowMs: number) => Promise<RetainedPage>
+
 /**
  * A write to the retained view. `message: undefined` removes it. Of one log the higher position wins (D10). A topic can be moved from one log to another: what comes from another log wins, unless it
  * is repeated after a restart and was appended earlier than what is there.
@@ -120,6 +130,7 @@ export interface MetaClient {
   /**
    * Saves cursors of many sessions. Resolves with the uids of those that were not saved, as a higher epoch has claimed or saved them: somebody else has the session.
    * Saves are committed in the order of the calls, so none waits for a leader: the caller tries again, with the cursors as they are by then.
+   * Not for a session that began with an expiry of 0: nothing is removed when such a one ends.
    */
   saveCursors(
     saves: readonly { readonly uid: number; readonly epoch: number; readonly cursors: readonly Cursor[] }[],
@@ -136,6 +147,8 @@ export interface MetaClient {
   retain(writes: readonly RetainedWrite[]): Promise<void>
   /** Retained messages that match a filter, expired ones left out, in pages by topic: at most `count`, fewer when they are large, none only at the end. */
   retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]>
+  /** For one who reads many pages: they have all that was committed before this call, and no other node is asked for them. */
+  retainedReader(filter: string): Promise<RetainedReader>
   retainedCount(): number
   /** What they take, in bytes. */
   retainedBytes(): number

@@ -2,6 +2,7 @@
 // The logs of which other nodes have replicas too, as far as this node needs to know: who leads them, and whether the replica here has caught up.
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
+import { SharedCall } from '#base/pace/shared-call'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
@@ -20,16 +21,10 @@ export interface ReplicaGroup extends Proposer {
 const PATIENCE_MS = 1_000
 const RETRY_MS = 20
 
-/** One round of asking. Whoever comes once it has begun needs the next one. */
-interface Round {
-  readonly reached: Promise<boolean>
-  hasBegun: boolean
-}
-
 interface Replica {
   readonly group: Pick<ReplicaGroup, 'leader' | 'readIndex'>
-  running: Round | undefined
-  next: Promise<boolean> | undefined
+  /** Resolves with whether the replica has caught up. */
+  readonly catchingUp: SharedCall<boolean>
 }
 
 export class Replicas {
@@ -45,7 +40,7 @@ export class Replicas {
   }
 
   add(log: LogId, group: Replica['group']): void {
-    this.#replicas.set(log, { group, running: undefined, next: undefined })
+    this.#replicas.set(log, { group, catchingUp: new SharedCall(() => this.#read(group)) })
   }
 
   remove(log: LogId): void {
@@ -59,38 +54,13 @@ export class Replicas {
   /** Resolves when the replicas here have all that was committed at the time of the call; with the logs of which that could not be learnt in time. */
   async catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
     const replicated = logs.filter((log) => this.#replicas.has(log))
-    const reached = await Promise.all(replicated.map((log) => this.#join(must(this.#replicas.get(log), 'these are there'))))
+    const reached = await Promise.all(replicated.map((log) => must(this.#replicas.get(log), 'these are there').catchingUp.join()))
     return replicated.filter((_, at) => !reached[at])
   }
 
   /** Logs that nobody leads. */
   leaderless(): readonly LogId[] {
     return [...this.#replicas].filter(([, { group }]) => group.leader === 0).map(([log]) => log)
-  }
-
-  #join(replica: Replica): Promise<boolean> {
-    const { running } = replica
-    if (running === undefined) return this.#begin(replica)
-    if (!running.hasBegun) return running.reached
-    replica.next ??= running.reached.then(() => {
-      replica.next = undefined
-      return this.#join(replica)
-    })
-    return replica.next
-  }
-
-  /** All who ask in this turn share a round. */
-  #begin(replica: Replica): Promise<boolean> {
-    const ask = async (): Promise<boolean> => {
-      await null
-      round.hasBegun = true
-      const reached = await this.#read(replica.group)
-      replica.running = undefined
-      return reached
-    }
-    const round: Round = { reached: Promise.resolve().then(ask), hasBegun: false }
-    replica.running = round
-    return round.reached
   }
 
   #read(group: Replica['group']): Promise<boolean> {

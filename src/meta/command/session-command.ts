@@ -71,8 +71,8 @@ export interface OpenReply {
   readonly subscriptions: readonly Buffer[]
 }
 
-/** `endedUid`: the session that is no more, UID_NONE when it goes on. */
-export type CloseReply = { readonly kind: 'done'; readonly endedUid: number } | { readonly kind: 'fenced' }
+/** `ended`: the session that is no more, as it was before; undefined when it goes on. */
+export type CloseReply = { readonly kind: 'done'; readonly ended: StoredSession | undefined } | { readonly kind: 'fenced' }
 export type WriteReply = { readonly kind: 'done' } | { readonly kind: 'fenced' }
 
 export const openSession = (request: OpenSessionRequest): Command<OpenReply> => ({

@@ -21,14 +21,13 @@ import {
   type SessionCommand,
   type SubscribeCommand,
   type TakeWillCommand,
-  UID_NONE,
   type UnsubscribeCommand,
   type WriteReply,
 } from '../command/session-command.ts'
 import type { Machine, ReadSet, StateView } from './state-machine.ts'
 
 const DONE = Object.freeze({ kind: 'done' })
-const DONE_NONE_ENDED = Object.freeze({ kind: 'done', endedUid: UID_NONE })
+const DONE_NONE_ENDED = Object.freeze({ kind: 'done', ended: undefined })
 const FENCED = Object.freeze({ kind: 'fenced' })
 
 export class SessionMachine implements Machine<SessionCommand> {
@@ -125,7 +124,7 @@ export class SessionMachine implements Machine<SessionCommand> {
     }
     view.deleteItems(this.#keys.subscriptions(command.key))
     keep({ ...closed, subscribed: false }, recordKey, view)
-    return { kind: 'done', endedUid: stored.uid }
+    return { kind: 'done', ended: stored }
   }
 
   #takeWill(command: TakeWillCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): Buffer | undefined {
@@ -145,7 +144,7 @@ export class SessionMachine implements Machine<SessionCommand> {
     if (!isOf(stored, command)) return FENCED
     view.delete(recordKey)
     view.deleteItems(this.#keys.subscriptions(command.key))
-    return { kind: 'done', endedUid: stored.uid }
+    return { kind: 'done', ended: stored }
   }
 
   #subscribe(command: SubscribeCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): WriteReply {

@@ -18,6 +18,7 @@ import type {
   MetaClient,
   OpenedSession,
   OpenSessionRequest,
+  RetainedReader,
   RetainedValue,
   RetainedWrite,
   SessionClaim,
@@ -50,7 +51,7 @@ import { MemberService } from './member/member-service.ts'
 import { NodeService } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
 import type { Proposer } from './proposer.ts'
-import { RetainedService } from './retained-service.ts'
+import { RetainedService } from './retained/retained-service.ts'
 import { SessionService, sessionTable } from './session-service.ts'
 import { StateWatchService } from './state-watch-service.ts'
 import { TopicSettingsService } from './topic-settings-service.ts'
@@ -134,7 +135,7 @@ export class MetaService implements MetaClient, Component {
     this.#catalogue = new LogCatalogueService(metadata)
     const logDirectory = new LogDirectoryService(metadata, this.#catalogue, ports.crash)
     this.logDirectory = logDirectory
-    this.#sessions = new SessionService(data, offset, this.#logger, gate)
+    this.#sessions = new SessionService(data, offset, this.#logger, gate, ports.crash)
     this.#retained = new RetainedService(data, ports.crash)
     this.delayed = new DelayedService(data, gate)
     const sessionWatch = new StateWatchService(data, sessionTable(data.length), ports.crash)
@@ -149,7 +150,7 @@ export class MetaService implements MetaClient, Component {
   }
 
   async start(): Promise<void> {
-    await this.#retained.start()
+    await Promise.all([this.#retained.start(), this.#sessions.start()])
     await this.#collectFirst()
     this.#state = 'started'
     this.#scheduleCollection()
@@ -163,6 +164,7 @@ export class MetaService implements MetaClient, Component {
     this.#kv.stop()
     this.#nodes.stop()
     this.#retained.stop()
+    this.#sessions.stop()
     for (const watch of this.#watches) watch.stop()
     await Promise.all([this.#collecting, ...this.#groups.map((group) => group.stop())])
   }
@@ -280,8 +282,13 @@ export class MetaService implements MetaClient, Component {
     return this.#retained.retain(writes, this.#ports.clock.realtime())
   }
 
-  retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]> {
-    return this.#retained.read(filter, after, count, nowMs)
+  async retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]> {
+    const read = await this.#retained.reader(filter)
+    return (await read(after, count, nowMs)).values
+  }
+
+  retainedReader(filter: string): Promise<RetainedReader> {
+    return this.#retained.reader(filter)
   }
 
   retainedCount(): number {

@@ -19,11 +19,6 @@ export class ReplicaReads implements StateReads {
     return this.whole((kv) => kv.get(key))
   }
 
-  /** As `get`, without waiting for a snapshot: for what may be of any earlier state. */
-  getEarlier(key: Buffer): Promise<Buffer | undefined> {
-    return this.#kv.get(key)
-  }
-
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     return this.whole((kv) => kv.getMany(keys))
   }

@@ -34,6 +34,7 @@ import type { Command } from '../command/command.ts'
 import { type CursorSave, claimCursors, forgetCursors, saveCursors } from '../command/cursor-command.ts'
 import * as command from '../command/session-command.ts'
 import { scanRange } from '../scan.ts'
+import { AppliedCount } from './applied-count.ts'
 import type { GroupClient } from './group-client.ts'
 import type { VersionGate } from './member/version-gate.ts'
 import type { WatchedTable } from './state-watch-service.ts'
@@ -60,14 +61,29 @@ export class SessionService {
 
   /** Of the last session that this node has opened in each group: epochs of a group only rise. */
   readonly #lastEpochs = new Map<GroupClient, number>()
-  /** Under way: those who connect at one moment share one. */
-  readonly #epochReads = new Map<GroupClient, Promise<number>>()
+  /** Of the last session that any node has opened in each group, as far as this replica has applied. */
+  readonly #appliedEpochs: ReadonlyMap<GroupClient, AppliedCount>
 
-  constructor(data: readonly GroupClient[], offset: readonly GroupClient[], logger: Logger, gate: Pick<VersionGate, 'refusal'>) {
+  constructor(
+    data: readonly GroupClient[],
+    offset: readonly GroupClient[],
+    logger: Logger,
+    gate: Pick<VersionGate, 'refusal'>,
+    crash: (reason: Error) => void,
+  ) {
     this.#gate = gate
     this.#data = data
     this.#offset = offset
     this.#logger = logger
+    this.#appliedEpochs = new Map(data.map((group) => [group, new AppliedCount(group, group.keys.sessionCounter, crash)]))
+  }
+
+  async start(): Promise<void> {
+    await Promise.all([...this.#appliedEpochs.values()].map((epoch) => epoch.load()))
+  }
+
+  stop(): void {
+    for (const epoch of this.#appliedEpochs.values()) epoch.stop()
   }
 
   async open(request: OpenSessionRequest, displace?: Displace): Promise<OpenedSession> {
@@ -87,7 +103,7 @@ export class SessionService {
     request: OpenSessionRequest,
     opening: Command<Reply>,
   ): Promise<Reply | Opening> {
-    const epochBefore = await this.#epochBefore(this.#groupOf(request))
+    const epochBefore = this.#epochBefore(this.#groupOf(request))
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#groupOf(request).submit(opening)
@@ -103,17 +119,9 @@ export class SessionService {
   }
 
   /** The last epoch that the group has given, to any node, as far as is known here: an opening that is submitted now gets a higher one. */
-  async #epochBefore(group: GroupClient): Promise<number> {
-    let read = this.#epochReads.get(group)
-    if (read === undefined) {
-      read = group.kv.getEarlier(group.keys.sessionCounter).then(decodeCount)
-      this.#epochReads.set(group, read)
-      const forget = (): unknown => this.#epochReads.delete(group)
-      read.then(forget, forget)
-    }
-    const epoch = await read
+  #epochBefore(group: GroupClient): number {
     // The reply to an opening may be ahead of the replica of this node.
-    return Math.max(epoch, this.#lastEpochs.get(group) ?? 0)
+    return Math.max(this.#appliedEpochs.get(group)?.value ?? 0, this.#lastEpochs.get(group) ?? 0)
   }
 
   /** Commands reach the log of a group in their order, so once this one is done no earlier one is still on its way. A read would not wait for those. */
@@ -170,7 +178,7 @@ export class SessionService {
     const previous = reply.previous && sessionOf(request, reply.previous)
     const { owner } = reply.previous ?? {}
     if (previous !== undefined && owner !== undefined && owner.node !== request.owner.node) await displace?.(previous, session)
-    if (previous !== undefined && !present) this.#forget(previous.uid)
+    if (previous !== undefined && !present) this.#forgetCursors(previous, request)
     return {
       session,
       present,
@@ -182,11 +190,11 @@ export class SessionService {
   }
 
   async close(request: CloseSessionRequest): Promise<SessionWrite> {
-    return this.#ended(await this.#groupOf(request).submit(command.closeSession(request)))
+    return this.#ended(request, await this.#groupOf(request).submit(command.closeSession(request)))
   }
 
   async end(key: SessionKey, uid: number, epoch: number): Promise<SessionWrite> {
-    return this.#ended(await this.#groupOf(key).submit(command.endSession(key, uid, epoch)))
+    return this.#ended(key, await this.#groupOf(key).submit(command.endSession(key, uid, epoch)))
   }
 
   async takeWill(key: SessionKey, uid: number, epoch: number): Promise<Will | undefined> {
@@ -286,14 +294,17 @@ export class SessionService {
     return (await this.#offsetGroupOf(uid).submit(claimCursors(uid, epoch))).map(decodeCursor)
   }
 
-  #ended(reply: command.CloseReply): SessionWrite {
+  #ended(key: SessionKey, reply: command.CloseReply): SessionWrite {
     if (reply.kind === 'fenced') return FENCED
-    if (reply.endedUid !== command.UID_NONE) this.#forget(reply.endedUid)
+    if (reply.ended !== undefined) this.#forgetCursors(reply.ended, key)
     return DONE
   }
 
   /** Nobody waits for it: what is left behind is found at the next start. */
-  #forget(uid: number): void {
+  #forgetCursors(ended: Pick<Session, 'uid' | 'epoch' | 'expirySeconds'>, key: SessionKey): void {
+    // A session that began and was to end with one connection has neither saved nor claimed any.
+    if (ended.expirySeconds === 0 && this.#hasBegunWith(ended, key)) return
+    const { uid } = ended
     this.#offsetGroupOf(uid)
       .submit(forgetCursors([uid]))
       .catch((error: unknown) => {

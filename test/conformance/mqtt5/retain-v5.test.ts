@@ -273,6 +273,31 @@ test('MQTT-4.9.0-2 more retained messages than the client takes at once come as 
   assert.deepEqual(await subscriber.drain(), [])
 })
 
+test('MQTT-4.9.0-2 hundreds of filters get their retained messages as the client acknowledges, also after it has come back', async () => {
+  const root = broker.name()
+  const topics = Array.from({ length: 300 }, (_, at) => `${root}/${at}`)
+  const publisher = await broker.client()
+  for (const topic of topics) await publisher.publish(topic, topic, retained)
+  const properties: Properties = [['receiveMaximum', 4]]
+  const { client, clientId } = await broker.persistent({ properties })
+  await client.subscribe(topics.flatMap((topic) => [`${topic}/none`, topic]).map((filter) => ({ filter, options: 1 })))
+  const received = new Set<string>()
+  while (received.size < 100) received.add((await client.receive()).payload)
+  client.destroy()
+  const again = await broker.persistent({ clientId, properties })
+  while (received.size < topics.length) received.add((await again.client.receive()).payload)
+  assert.deepEqual(received, new Set(topics))
+})
+
+test('MQTT-3.8.4-5 a filter that one SUBSCRIBE names twice gets its retained message twice', async () => {
+  const topic = broker.name()
+  const publisher = await broker.client()
+  await publisher.publish(topic, 'kept', retained)
+  const subscriber = await broker.client()
+  await subscriber.subscribe([topic, topic].map((filter) => ({ filter, options: 1 })))
+  assert.deepEqual(payloadsOf([await subscriber.receive(), await subscriber.receive()]), ['kept', 'kept'])
+})
+
 test('MQTT-3.3.1-9 a message that passes while a retained one of its topic waits for room does not take its place', async () => {
   const root = broker.name()
   const publisher = await broker.client()

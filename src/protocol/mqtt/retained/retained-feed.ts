@@ -6,8 +6,9 @@
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { hasWildcard } from '#base/topic-filter'
 import type { LogPosition } from '#contract/client/engine-client'
-import type { MetaClient, RetainedValue } from '#contract/client/meta-client'
+import type { MetaClient, RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
 import { beginIn, type LogSet, type ShardStore } from '#messaging'
 import type { FeedTurns } from './feed-turns.ts'
@@ -19,6 +20,8 @@ export interface RetainedOutlet {
   readonly storesQos0: boolean
   /** Messages it could take now, about. */
   readonly appetite: number
+  /** The feed was refused a message, and waits to be resumed. */
+  feedPaused(feed: RetainedFeed): void
   feedDone(feed: RetainedFeed): void
   failed(error: unknown): void
 }
@@ -31,7 +34,7 @@ const TOUCHED_MAX = 65_536
 /** What feeds read from. */
 export interface RetainedSource {
   readonly store: Pick<ShardStore, 'retainedUpTo'>
-  readonly meta: Pick<MetaClient, 'retained'>
+  readonly meta: Pick<MetaClient, 'retainedReader'>
   readonly clock: Clock
   readonly turns: FeedTurns
   readonly durableLogs: LogSet
@@ -44,6 +47,8 @@ export class RetainedFeed {
   /** It goes on where an earlier connection stopped. */
   readonly continued: boolean
   readonly #since: ReadonlyMap<number, number>
+  /** The filter has no wildcard. */
+  readonly #isOneTopic: boolean
   readonly #touched = new Set<string>()
   /** The last topic that was sent; '' before the first one. */
   #after: string
@@ -57,6 +62,7 @@ export class RetainedFeed {
     this.#outlet = outlet
     const { retainedAfter, ...plain } = subscription
     this.subscription = plain
+    this.#isOneTopic = !hasWildcard(plain.filter)
     this.continued = retainedAfter !== undefined
     this.#after = retainedAfter ?? ''
     this.#since = new Map(since.map(({ log, position }) => [log, position]))
@@ -73,7 +79,7 @@ export class RetainedFeed {
 
   /** A live message of the topic was delivered: its retained value is history. */
   touch(topic: string): void {
-    if (this.#touched.size < TOUCHED_MAX) this.#touched.add(topic)
+    if (this.#isOneTopic ? topic === this.filter : this.#touched.size < TOUCHED_MAX) this.#touched.add(topic)
   }
 
   /** Begins, or goes on when there is room again. */
@@ -93,41 +99,49 @@ export class RetainedFeed {
         for (const [log, position] of this.#since) await this.#source.store.retainedUpTo(log, position)
         this.#viewed = true
       }
-      while (await this.#sendPage()) {
+      const read = await this.#source.meta.retainedReader(this.filter)
+      // A single topic needs no turn: the reader bounds how many of those are in memory.
+      while (await (this.#isOneTopic ? this.#sendPage(read) : this.#sendPageInTurn(read))) {
         // The next page is asked for when this one has found room.
       }
     } catch (error) {
+      this.#running = false
       // Without a majority of the nodes nothing can be read, and what is live goes on.
       if (isPlatformError(error) && error.retry !== 'never' && error.code !== ERROR_CODES.stopping)
         this.#source.clock.after(RETRY_MS, () => this.resume())
       else this.#outlet.failed(error)
+    }
+  }
+
+  async #sendPageInTurn(read: RetainedReader): Promise<boolean> {
+    const { turns } = this.#source
+    await turns.enter(this.#outlet)
+    try {
+      return await this.#sendPage(read)
     } finally {
-      this.#running = false
+      turns.leave()
     }
   }
 
   /** False when there is nothing more to send, or no room. */
-  async #sendPage(): Promise<boolean> {
-    const { meta, clock, turns } = this.#source
-    await turns.enter(this.#outlet)
-    try {
-      if (this.#closed) return false
-      const count = Math.min(PAGE_MAX, Math.max(1, this.#outlet.appetite))
-      const page = await meta.retained(this.filter, this.#after === '' ? undefined : this.#after, count, clock.realtime())
-      if (this.#closed) return false
-      if (page.length === 0) {
-        this.#closed = true
-        this.#outlet.feedDone(this)
+  async #sendPage(read: RetainedReader): Promise<boolean> {
+    if (this.#closed) return false
+    const count = Math.min(PAGE_MAX, Math.max(1, this.#outlet.appetite))
+    const { values, isLast } = await read(this.#after === '' ? undefined : this.#after, count, this.#source.clock.realtime())
+    if (this.#closed) return false
+    for (const value of values) {
+      if (!this.#isLive(value) && !this.#outlet.offerRetained(this.subscription, value)) {
+        // At once: room may come before this call has returned.
+        this.#running = false
+        this.#outlet.feedPaused(this)
         return false
       }
-      for (const value of page) {
-        if (!this.#isLive(value) && !this.#outlet.offerRetained(this.subscription, value)) return false
-        this.#after = value.topic
-      }
-      return true
-    } finally {
-      turns.leave()
+      this.#after = value.topic
     }
+    if (!isLast) return true
+    this.#closed = true
+    this.#outlet.feedDone(this)
+    return false
   }
 
   #isLive(value: RetainedValue): boolean {

@@ -359,6 +359,10 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
 
   // ---- retained messages for new subscriptions
 
+  feedPaused(feed: RetainedFeed): void {
+    this.feeds.paused(feed)
+  }
+
   feedDone(feed: RetainedFeed): void {
     this.feeds.done(feed)
   }

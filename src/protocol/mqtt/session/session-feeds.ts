@@ -4,6 +4,7 @@
 import { LazyMap } from '#base/collection/lazy-map'
 import type { Subscription } from '#contract/record/session'
 import type { BrokerContext } from '../context.ts'
+import { FeedQueue } from '../retained/feed-queue.ts'
 import type { RetainedFeed } from '../retained/retained-feed.ts'
 import { storedForm } from './stored-subscription.ts'
 
@@ -20,6 +21,8 @@ export class SessionFeeds {
   readonly #owner: FeedOwner
   /** By filter. */
   readonly #feeds = new LazyMap<string, RetainedFeed>()
+  /** Undefined while there is no feed, as for most of a session's life. */
+  #queue: FeedQueue<RetainedFeed> | undefined
 
   constructor(context: Pick<BrokerContext, 'meta' | 'durableLogs'>, owner: FeedOwner) {
     this.#context = context
@@ -29,12 +32,16 @@ export class SessionFeeds {
   /** Begins to send with the next `resume`. */
   add(feed: RetainedFeed): void {
     this.#feeds.set(feed.filter, feed)
+    this.#queue ??= new FeedQueue()
+    this.#queue.add(feed)
   }
 
   /** The subscription is gone, or replaced. */
   stop(filter: string): void {
-    this.#feeds.get(filter)?.close()
-    this.#feeds.delete(filter)
+    const feed = this.#feeds.get(filter)
+    if (feed === undefined) return
+    feed.close()
+    this.#remove(feed)
   }
 
   /** A retained message was delivered live. */
@@ -43,11 +50,15 @@ export class SessionFeeds {
   }
 
   resume(): void {
-    for (const feed of this.#feeds.values()) feed.resume()
+    this.#queue?.resume()
+  }
+
+  paused(feed: RetainedFeed): void {
+    this.#queue?.paused(feed)
   }
 
   done(feed: RetainedFeed): void {
-    if (this.#feeds.get(feed.filter) === feed) this.#feeds.delete(feed.filter)
+    this.#remove(feed)
     if (feed.continued && this.#owner.persistent) void this.#save([feed.subscription])
   }
 
@@ -55,9 +66,17 @@ export class SessionFeeds {
   async close(): Promise<void> {
     const feeds = [...this.#feeds.values()]
     this.#feeds.clear()
+    this.#queue = undefined
     const unfinished = feeds.map((feed) => feed.unfinished)
     for (const feed of feeds) feed.close()
     if (unfinished.length > 0 && this.#owner.persistent) await this.#save(unfinished)
+  }
+
+  #remove(feed: RetainedFeed): void {
+    // A SUBSCRIBE that names a filter twice has two feeds for it [MQTT-3.8.4-5].
+    if (this.#feeds.get(feed.filter) === feed) this.#feeds.delete(feed.filter)
+    this.#queue?.remove(feed)
+    if (this.#queue?.isEmpty === true) this.#queue = undefined
   }
 
   async #save(subscriptions: readonly Subscription[]): Promise<void> {

@@ -75,10 +75,8 @@ export async function handleSubscribe(
   answers.sendSuback(packet.packetId, prepared.reasonCodes)
   tellSubscribed(session, prepared.granted)
   session.replays.resume()
-  for (const feed of feeds) {
-    session.feeds.add(feed)
-    feed.resume()
-  }
+  for (const feed of feeds) session.feeds.add(feed)
+  session.feeds.resume()
 }
 
 /** Registers and commits what may be subscribed to. Nothing is delivered yet: what happens until then is not seen by the subscriptions. */

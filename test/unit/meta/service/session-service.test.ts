@@ -223,6 +223,8 @@ describe('Q12: the old session ends at takeover', () => {
     it(`by ${cause}: present is false, the will comes back, subscriptions and cursors are gone`, async () => {
       const node = await createMetaNode()
       const { service } = node
+      // Only a session that was to last has cursors.
+      await service.openSession(opening('c'))
       const { session: old } = await service.openSession(opening('c', { ...first, will: will('w', 60) }))
       await service.subscribe(client('c'), old.epoch, [subscription('a')])
       await service.saveCursors([{ uid: old.uid, epoch: old.epoch, cursors: [cursor(1, 1)] }])
@@ -483,6 +485,27 @@ describe('listing sessions', () => {
 })
 
 describe('cursors', () => {
+  it('go with every session that may have some; one that began and ended with its connection costs their group nothing', async () => {
+    const node = await createMetaNode()
+    const { service, offset } = node
+    const open = async (name: string, expirySeconds: number, cleanStart = false): Promise<Session> =>
+      (await service.openSession(opening(name, { expirySeconds, cleanStart }))).session
+    const close = ({ clientId, epoch }: Session): Promise<unknown> =>
+      service.closeSession({ ...client(clientId), epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: false })
+    await open('short', 0)
+    await close(await open('short', 0))
+    await node.idle()
+    assert.equal(offset[0]?.entries.length, 0)
+
+    const lasting = await Promise.all(['ends by its farewell', 'comes back to end', 'starts clean'].map((name) => open(name, 60)))
+    await service.saveCursors(lasting.map(({ uid, epoch }) => ({ uid, epoch, cursors: [cursor(1, 5)] })))
+    await close(lasting[0] as Session)
+    await close(await open('comes back to end', 0))
+    await close(await open('starts clean', 0, true))
+    await node.idle()
+    assert.deepEqual(await keysBesidesCounters(node), [])
+  })
+
   it('of sessions that have ended are collected at the start, those of live sessions stay', async () => {
     const first = await createMetaNode({ dataGroups: 2, offsetGroups: 2 })
     const opened = await Promise.all(Array.from({ length: 8 }, (_, at) => first.service.openSession(opening(`c${at}`))))

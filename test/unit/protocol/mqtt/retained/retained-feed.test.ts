@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Clock } from '#base/port/clock'
-import type { RetainedValue } from '#contract/client/meta-client'
+import type { RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
 import { FeedTurns } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
 import { RetainedFeed } from '../../../../../src/protocol/mqtt/retained/retained-feed.ts'
@@ -29,15 +29,19 @@ const messageOf = (topic: string, log: number): RetainedValue => ({
 /** A view that answers when it is told to. */
 class View {
   readonly asked: (() => void)[] = []
+  readers = 0
   pages = 0
   log = (_topic: string): number => 0
 
-  retained(_filter: string, after: string | undefined, count: number): Promise<readonly RetainedValue[]> {
-    this.pages++
-    const from = after === undefined ? 0 : TOPICS.indexOf(after) + 1
-    return new Promise((resolve) => {
-      this.asked.push(() => resolve(TOPICS.slice(from, from + count).map((topic) => messageOf(topic, this.log(topic)))))
-    })
+  async retainedReader(): Promise<RetainedReader> {
+    this.readers++
+    return async (after, count) => {
+      this.pages++
+      const from = after === undefined ? 0 : TOPICS.indexOf(after) + 1
+      await new Promise<void>((resolve) => this.asked.push(resolve))
+      const values = TOPICS.slice(from, from + count).map((topic) => messageOf(topic, this.log(topic)))
+      return { values, isLast: from + count >= TOPICS.length }
+    }
   }
 
   /** Answers what was asked so far, and lets everything happen that follows from it. */
@@ -55,6 +59,7 @@ class Client {
   storesQos0 = false
   readonly got: string[] = []
   room = 0
+  pauses = 0
   done = false
 
   offerRetained(_subscription: Subscription, { topic }: RetainedValue): boolean {
@@ -62,6 +67,10 @@ class Client {
     this.room--
     this.got.push(topic)
     return true
+  }
+
+  feedPaused(): void {
+    this.pauses++
   }
 
   feedDone(): void {
@@ -89,6 +98,7 @@ it('D10: a client that takes everything gets every topic once, in order', async 
   while (view.asked.length > 0) await view.answer()
   assert.ok(client.done)
   assert.deepEqual(client.got, TOPICS)
+  assert.deepEqual([view.readers, view.pages], [1, Math.ceil(TOPICS.length / 512)], 'nothing is read behind the last page')
 })
 
 it('back-pressure: no page is asked for while the client has no room, and nothing is lost or comes twice at the seams', async () => {
@@ -106,6 +116,7 @@ it('back-pressure: no page is asked for while the client has no room, and nothin
     assert.equal(view.pages, pages)
     if (!client.done) assert.equal(client.got.length, before + 700)
   }
+  assert.equal(client.pauses, Math.floor(TOPICS.length / 700))
   assert.deepEqual(client.got, TOPICS)
 })
 
@@ -172,7 +183,7 @@ it('D10: a feed that goes on leaves out what the session is owed from the logs s
     const client = new Client()
     client.room = Number.POSITIVE_INFINITY
     client.storesQos0 = storesQos0
-    const meta = { retained: async (_filter: string, after: string | undefined) => (after === undefined ? values : []) }
+    const meta = { retainedReader: async () => async () => ({ values, isLast: true }) }
     const clock = { realtime: () => 0 } as unknown as Clock
     const source = { store: { retainedUpTo: async () => {} }, meta, clock, turns: new FeedTurns(), durableLogs: new Set([0, LATER]) }
     const ends = [0, LATER].map((log) => ({ log, position: 100 }))

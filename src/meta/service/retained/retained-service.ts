@@ -2,13 +2,15 @@
 // The retained view over all data groups. A topic lies in the group that it hashes to; a wildcard asks them all and merges by topic.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
+import { SharedCall } from '#base/pace/shared-call'
 import { hasWildcard } from '#base/topic-filter'
-import type { RetainedValue, RetainedWrite } from '#contract/client/meta-client'
-import { checkName, compareSuffix, dueOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../codec/key.ts'
-import { decodeBody, decodeHead } from '../codec/retained-codec.ts'
-import { collectRetained, retain } from '../command/retained-command.ts'
-import { AppliedCount } from './applied-count.ts'
-import type { GroupClient } from './group-client.ts'
+import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
+import { checkName, compareSuffix, dueOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../../codec/key.ts'
+import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
+import { collectRetained, retain } from '../../command/retained-command.ts'
+import { AppliedCount } from '../applied-count.ts'
+import type { GroupClient } from '../group-client.ts'
+import { READ_BYTES, RetainedLookups } from './retained-lookups.ts'
 import { scanRetained, scanSubtree } from './retained-scan.ts'
 
 /** Bounds of one command that stores values. */
@@ -16,8 +18,6 @@ const COMMAND_WRITES_MAX = 256
 const COMMAND_BYTES = 1 << 17
 /** Mean size from which messages are large. */
 const LARGE_BYTES = 1 << 14
-/** A page ends with the body by which it has this many bytes. */
-const READ_BYTES = 1 << 18
 const COLLECT_DUES_MAX = 500
 
 /** Read from each of several groups beyond its even part of a page: topics do not fall on groups evenly. */
@@ -48,11 +48,16 @@ export class RetainedService {
   readonly #groups: readonly GroupClient[]
   readonly #counts: readonly AppliedCount[]
   readonly #bytes: readonly AppliedCount[]
+  /** Every SUBSCRIBE needs one, and a follower has room for only so many questions to its leader. */
+  readonly #barriers: readonly SharedCall<void>[]
+  readonly #lookups: readonly RetainedLookups[]
 
   constructor(groups: readonly GroupClient[], crash: (reason: Error) => void) {
     this.#groups = groups
     this.#counts = groups.map((group) => new AppliedCount(group, group.keys.retainedCount, crash))
     this.#bytes = groups.map((group) => new AppliedCount(group, group.keys.retainedBytes, crash))
+    this.#barriers = groups.map((group) => new SharedCall(() => group.barrier()))
+    this.#lookups = groups.map(({ kv, keys }) => new RetainedLookups(kv, keys))
   }
 
   async start(): Promise<void> {
@@ -83,23 +88,43 @@ export class RetainedService {
     await Promise.all(byGroup.flatMap(({ group, writes: part }) => retainIn(group, part, nowMs)))
   }
 
-  /** At most `count` messages, and fewer when they are large; none only at the end. */
-  async read(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]> {
-    assert(count > 0, 'a page has room for a message')
+  async reader(filter: string): Promise<RetainedReader> {
     checkName(filter, 'topic filter')
-    const groups = hasWildcard(filter) ? this.#groups : [must(this.#groups[this.#placeOf(filter)], 'a topic has a group')]
-    await Promise.all(groups.map((group) => group.barrier()))
+    if (hasWildcard(filter)) {
+      await Promise.all(this.#barriers.map((barrier) => barrier.join()))
+      return (after, count, nowMs) => this.#readMatches({ filter, nowMs }, after, count)
+    }
+    const place = this.#placeOf(filter)
+    await must(this.#barriers[place], 'a topic has a group').join()
+    return async (after, _count, nowMs) => {
+      const isPassed = after !== undefined && this.#isAtOrBefore(filter, after)
+      const value = isPassed ? undefined : await must(this.#lookups[place], 'a topic has a group').find(filter)
+      return { values: value === undefined || isExpired(value.expiryMs, nowMs) ? [] : [value], isLast: true }
+    }
+  }
+
+  /** In the order of pages. */
+  #isAtOrBefore(topic: string, other: string): boolean {
+    const { keys } = must(this.#groups[0], 'there is a data group')
+    return keys.retainedHead(TENANT_DEFAULT, topic).compare(keys.retainedHead(TENANT_DEFAULT, other)) <= 0
+  }
+
+  async #readMatches(query: Query, after: string | undefined, count: number): Promise<RetainedPage> {
+    assert(count > 0, 'a page has room for a message')
+    const groups = this.#groups
     const share = groups.length === 1 ? count : Math.min(count, Math.ceil(count / groups.length) + SHARE_SLACK)
     // Several groups are read for a page, and of large messages what most of them have would be read in vain: their heads tell which ones come first.
     const areLarge = groups.length > 1 && this.bytes() > LARGE_BYTES * this.count()
-    const readPart = isSubtree(filter) && !areLarge ? bodiesIn : matchesIn
+    const readPart = isSubtree(query.filter) && !areLarge ? bodiesIn : matchesIn
     let from = after
     for (;;) {
-      const parts = await Promise.all(groups.map((group) => readPart(group, { filter, nowMs }, from, share)))
-      const page = merge(parts).slice(0, count)
-      const values = (await readBodies(page)).filter(({ expiryMs }) => !isExpired(expiryMs, nowMs))
-      if (values.length > 0 || page.length === 0) return values
-      from = page.at(-1)?.topic
+      const parts = await Promise.all(groups.map((group) => readPart(group, query, from, share)))
+      const matches = merge(parts)
+      const page = firstPage(matches, count)
+      const values = (await readBodies(page)).filter(({ expiryMs }) => !isExpired(expiryMs, query.nowMs))
+      const isLast = page.length === matches.length && parts.every(({ ended }) => ended)
+      if (values.length > 0 || isLast) return { values, isLast }
+      from = must(page.at(-1), 'a group that has not ended has given a match').topic
     }
   }
 
@@ -184,11 +209,16 @@ function bodiesIn(group: GroupClient, query: Query, after: string | undefined, c
   })
 }
 
-/** The messages, in order, until they are large. One that was removed since its head was read is left out; one that was replaced is newer, which is as good. */
-async function readBodies(found: readonly Match[]): Promise<readonly RetainedValue[]> {
+/** Up to `countMax` of the matches, and fewer when they are large. */
+function firstPage(matches: readonly Match[], countMax: number): readonly Match[] {
   let count = 0
-  for (let bytes = 0; count < found.length && bytes < READ_BYTES; count++) bytes += must(found[count], 'below the length').sizeBytes
-  const page = count === found.length ? found : found.slice(0, count)
+  for (let bytes = 0; count < Math.min(matches.length, countMax) && bytes < READ_BYTES; count++)
+    bytes += must(matches[count], 'below the length').sizeBytes
+  return matches.slice(0, count)
+}
+
+/** A message that was removed since its head was read is left out; one that was replaced is newer, which is as good. */
+async function readBodies(page: readonly Match[]): Promise<readonly RetainedValue[]> {
   const read = await readMissing(page.filter(({ body }) => body === undefined))
   const values: RetainedValue[] = []
   for (const match of page) {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { matches } from '#base/topic-filter'
-import { GroupKeys } from '../../../../src/meta/codec/key.ts'
-import { nextCandidate, scanSubtree } from '../../../../src/meta/service/retained-scan.ts'
+import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
+import { nextCandidate, scanSubtree } from '../../../../../src/meta/service/retained/retained-scan.ts'
 
 const LEVELS = ['', '$', 'a', 'a\u0001', 'b', 'é']
 

@@ -7,9 +7,9 @@ import { must } from '#base/assert'
 import { isValidFilter, matches } from '#base/topic-filter'
 import type { RetainedValue } from '#contract/client/meta-client'
 import type { MetaService } from '#meta'
-import { encodeCount } from '../../../../src/meta/codec/count-codec.ts'
-import { GroupKeys } from '../../../../src/meta/codec/key.ts'
-import { createMetaNode, type MetaNode, NOW_MS, retainedWrite } from '../meta-node.ts'
+import { encodeCount } from '../../../../../src/meta/codec/count-codec.ts'
+import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
+import { createMetaNode, type MetaNode, NOW_MS, retainedWrite } from '../../meta-node.ts'
 
 const MINUTE_MS = 60_000
 
@@ -19,11 +19,14 @@ const texts = (values: readonly RetainedValue[]): string[] => values.map(({ topi
 
 async function readPages(service: MetaService, filter: string, count: number): Promise<RetainedValue[]> {
   const values: RetainedValue[] = []
+  const readPage = await service.retainedReader(filter)
   for (;;) {
-    const page = await service.retained(filter, values.at(-1)?.topic, count, NOW_MS)
-    values.push(...page)
-    if (page.length === 0) return values
-    assert.ok(page.length <= count)
+    const page = await readPage(values.at(-1)?.topic, count, NOW_MS)
+    values.push(...page.values)
+    assert.ok(page.values.length <= count && (page.isLast || page.values.length > 0))
+    if (!page.isLast) continue
+    assert.deepEqual(await service.retained(filter, values.at(-1)?.topic, count, NOW_MS), [])
+    return values
   }
 }
 
@@ -326,5 +329,63 @@ describe('the count of retained messages', () => {
     await second.service.start()
     assert.equal(second.service.retainedCount(), 20)
     await second.service.stop()
+  })
+})
+
+describe('filters without a wildcard', () => {
+  const TOPICS = Array.from({ length: 1000 }, (_, at) => `t/${at}`)
+
+  /** Counts what the node asks of its leader and reads from its store. */
+  async function countingNode() {
+    const node = await createMetaNode()
+    const group = must(node.data[0], 'there is a data group')
+    const counted = { questions: 0, readBytes: [] as number[] }
+    const [readIndex, getMany] = [group.readIndex.bind(group), node.kv.getMany.bind(node.kv)]
+    const count = (): void => {
+      group.readIndex = () => {
+        counted.questions++
+        return readIndex()
+      }
+      node.kv.getMany = async (keys) => {
+        const found = await getMany(keys)
+        counted.readBytes.push(found.reduce((sum, value) => sum + (value?.length ?? 0), 0))
+        return found
+      }
+    }
+    return { ...node, counted, count }
+  }
+
+  it('of many clients at once share their question to the leader and their reads; what is removed or has expired is not found', async () => {
+    const { service, counted, count } = await countingNode()
+    await service.retain(TOPICS.map((topic, at) => retainedWrite(topic, at, topic, at === 1 ? NOW_MS : 0)))
+    await service.retain([retainedWrite('t/2', TOPICS.length, '')])
+    count()
+    const found = await Promise.all([...TOPICS, 'never'].map((topic) => read(service, topic)))
+    assert.deepEqual(found.map(texts), [...TOPICS.map((topic, at) => (at === 1 || at === 2 ? [] : [`${topic}=${topic}`])), []])
+    assert.equal(counted.questions, 1)
+    assert.ok(counted.readBytes.length < 20, `${counted.readBytes.length} reads`)
+  })
+
+  it('have few large messages in memory at a time', async () => {
+    const { service, counted, count } = await countingNode()
+    const topics = TOPICS.slice(0, 40)
+    await service.retain(topics.map((topic, at) => retainedWrite(topic, at, 'x'.repeat(100_000))))
+    count()
+    const found = await Promise.all(topics.map((topic) => read(service, topic)))
+    assert.deepEqual(
+      found.map(([value]) => value?.topic),
+      topics,
+    )
+    assert.ok(Math.max(...counted.readBytes) < 400_000)
+  })
+
+  it('all fail with a read that fails, and later ones are answered', async () => {
+    const { service, kv } = await createMetaNode()
+    await service.retain([retainedWrite('a', 1, 'one')])
+    const { getMany } = kv
+    kv.getMany = () => Promise.reject(new Error('the disk has failed'))
+    await Promise.all(['a', 'b'].map((topic) => assert.rejects(read(service, topic), /the disk has failed/)))
+    kv.getMany = getMany
+    assert.deepEqual(texts(await read(service, 'a')), ['a=one'])
   })
 })

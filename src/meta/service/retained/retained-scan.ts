@@ -2,9 +2,9 @@
 // Goes through the retained heads that match a filter, in the order of their topics, and leaps over what cannot match: `+/x/#` costs two reads for each first
 // level, however many topics lie between.
 import type { Kv, KvPair } from '#base/port/kv'
-import { hasWildcard, matches } from '#base/topic-filter'
-import { type GroupKeys, keyAfter, topicOfKey } from '../codec/key.ts'
-import type { StateReads } from './replica-reads.ts'
+import { matches } from '#base/topic-filter'
+import { type GroupKeys, keyAfter, topicOfKey } from '../../codec/key.ts'
+import type { StateReads } from '../replica-reads.ts'
 
 /** Pairs of one read: few after a read in which nothing matched, since the next leap may be near, and more as long as something does. */
 const PAGE_PAIRS_MIN = 32
@@ -30,7 +30,6 @@ export async function scanRetained(
   const resumed = after === undefined ? gte : keyAfter(keys.retainedHead(tenant, after))
   const tenantBytes = Buffer.byteLength(tenant)
   const levels = filter.split('/')
-  const leaps = hasWildcard(filter)
   let from = Buffer.compare(resumed, gte) > 0 ? resumed : gte
   let limit = Math.min(Math.max(count, PAGE_PAIRS_MIN), PAGE_PAIRS_MAX)
   while (Buffer.compare(from, lt) < 0) {
@@ -43,7 +42,7 @@ export async function scanRetained(
       if (matches(filter, topic)) {
         matched = true
         if (!visit(topic, pair)) return
-      } else if (leaps) {
+      } else {
         const next = nextCandidate(levels, topic.split('/'))
         if (next === undefined) return
         const key = keys.retainedHead(tenant, next.levels.join('/'))

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the retained messages of single topics in one group. Most filters have no wildcard, and a fleet that connects brings thousands at once: those that
+// wait share their trips to the store. Heads are read first, since they tell how many bodies may be in memory together.
+import { must } from '#base/assert'
+import { Ring } from '#base/collection/ring'
+import type { RetainedValue } from '#contract/client/meta-client'
+import { type GroupKeys, TENANT_DEFAULT } from '../../codec/key.ts'
+import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
+import type { StateReads } from '../replica-reads.ts'
+
+/** A read of bodies ends with the one by which it has this many bytes. */
+export const READ_BYTES = 1 << 18
+/** Of one read. All who asked for them go on in one turn of the loop. */
+const TOPICS_MAX = 128
+
+interface Lookup {
+  readonly topic: string
+  readonly resolve: (value: RetainedValue | undefined) => void
+  readonly reject: (error: unknown) => void
+}
+
+export class RetainedLookups {
+  readonly #kv: Pick<StateReads, 'getMany'>
+  readonly #keys: GroupKeys
+  readonly #waiting = new Ring<Lookup>()
+  #isReading = false
+
+  constructor(kv: Pick<StateReads, 'getMany'>, keys: GroupKeys) {
+    this.#kv = kv
+    this.#keys = keys
+  }
+
+  /** Undefined when the topic has none. One that has expired is found until it is collected. */
+  find(topic: string): Promise<RetainedValue | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ topic, resolve, reject })
+      if (this.#isReading) return
+      this.#isReading = true
+      queueMicrotask(() => void this.#answerAll())
+    })
+  }
+
+  async #answerAll(): Promise<void> {
+    while (this.#waiting.size > 0) {
+      const lookups = Array.from({ length: Math.min(this.#waiting.size, TOPICS_MAX) }, () => must(this.#waiting.shift(), 'so many wait'))
+      try {
+        await this.#answer(lookups)
+      } catch (error) {
+        for (const { reject } of lookups) reject(error)
+      }
+    }
+    this.#isReading = false
+  }
+
+  async #answer(lookups: readonly Lookup[]): Promise<void> {
+    const heads = await this.#kv.getMany(lookups.map(({ topic }) => this.#keys.retainedHead(TENANT_DEFAULT, topic)))
+    const found: Lookup[] = []
+    let bytes = 0
+    for (const [at, lookup] of lookups.entries()) {
+      const head = heads[at] && decodeHead(heads[at])
+      if (head === undefined || head.removed) {
+        lookup.resolve(undefined)
+        continue
+      }
+      found.push(lookup)
+      bytes += head.sizeBytes
+      if (bytes < READ_BYTES) continue
+      await this.#answerFound(found.splice(0))
+      bytes = 0
+    }
+    if (found.length > 0) await this.#answerFound(found)
+  }
+
+  /** A message may have been removed since its head was read. */
+  async #answerFound(lookups: readonly Lookup[]): Promise<void> {
+    const bodies = await this.#kv.getMany(lookups.map(({ topic }) => this.#keys.retainedBody(TENANT_DEFAULT, topic)))
+    for (const [at, { topic, resolve }] of lookups.entries()) resolve(bodies[at] && decodeBody(topic, bodies[at]))
+  }
+}
