@@ -62,7 +62,7 @@ export interface LogPosition {
 export interface ReadRequest {
   readonly log: LogId
   readonly from: Position
-  /** Topic filters; a record is returned when any of them matches. */
+  /** Topic filters; a record is returned when any of them matches. What is made of a long array is kept for the next read with it, so it must never change. */
   readonly filters: readonly string[]
   /** About how many bytes of records to return at most. At least one record is returned when there is one. */
   readonly bytesMax: number

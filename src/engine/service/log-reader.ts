@@ -7,7 +7,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { Archiving } from '../archive/archiving.ts'
 import type { LogReads } from '../cluster/distant-reads.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
-import { FilterSet } from '../log/read/filter-set.ts'
+import { FilterSet, FilterSets } from '../log/read/filter-set.ts'
 import { positionAt } from '../log/read/time-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -20,6 +20,7 @@ export class LogReader implements LogReads {
   readonly #clusterNow: () => EngineCluster | undefined
   readonly #archiving: Archiving | undefined
   readonly #asksOthers: boolean
+  readonly #filterSets = new FilterSets()
 
   /** `asksOthers`: without it, what is not here is refused with notReady. */
   constructor(
@@ -48,11 +49,16 @@ export class LogReader implements LogReads {
 
   readFrom(machine: StripeMachine, asked: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
     const request = asked.from < machine.trim.position ? { ...asked, from: machine.trim.position } : asked
-    const { log, catchUp } = machine
+    const { log } = machine
     const distant = this.#distant(machine, request.from)
-    const reading = distant?.read({ ...request, log }) ?? this.#archived(machine)?.reads.read(machine, request) ?? catchUp.read(request)
+    const reading = distant?.read({ ...request, log }) ?? this.#readHere(machine, request)
     this.#upkeep.watch({ ...request, log }, reading)
     return reading
+  }
+
+  #readHere(machine: StripeMachine, request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+    const filters = this.#filterSets.of(request.filters)
+    return this.#archived(machine)?.reads.read(machine, request, filters) ?? machine.catchUp.read(request, filters)
   }
 
   async readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult> {

@@ -9,12 +9,13 @@ import type { Target } from '../delivery/subscription-table.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import type { Laggards } from '../producer/laggards.ts'
 import { type BacklogOwner, measureBacklog, type OfflineCut, type OfflineLimits, type OfflineReason } from './offline.ts'
+import { Pages } from './pages.ts'
 
 /** The receiving end of a consumer: a session. */
 export interface Outlet {
   /** How it is called where it is told that it is held up. */
   readonly reader?: string
-  /** Filters of the subscriptions that are owed records of QoS 1 and 2; all of them when messages of QoS 0 are stored. */
+  /** Filters of the subscriptions that are owed records of QoS 1 and 2; all of them when messages of QoS 0 are stored. A long array is the same one until they change. */
   filters(): readonly string[]
   /** Messages of QoS 0 are stored for clients that are away. */
   readonly storesQos0: boolean
@@ -74,6 +75,8 @@ export class Consumer {
   #readings = 0
   /** From the first time that it reads. */
   #cursor: RecordCursor | undefined
+  /** While it is behind. */
+  #pages: Pages | undefined
   /** What went by while the client was away has not been counted yet. */
   #unmeasured: OfflineLimits | undefined
   #measuring = false
@@ -226,12 +229,16 @@ export class Consumer {
   #goLive(follower: Follower): void {
     follower.live = true
     this.#behind.delete(follower)
+    this.#pages?.forget(follower.log)
+    if (this.#behind.size === 0) this.#pages = undefined
     if (!this.#closed) this.#outlet.laggards?.remove(follower.log)
   }
 
   async #catchUp(follower: Follower): Promise<void> {
     follower.reading = true
     this.#readings++
+    this.#pages ??= new Pages(this.#store)
+    const pages = this.#pages
     try {
       while (!this.#closed && !follower.live) {
         const filters = this.#outlet.filters()
@@ -241,12 +248,13 @@ export class Consumer {
           break
         }
         const { appetite: recordsMax, reader } = this.#outlet
-        const result = await this.#store.read({ log, from, filters, bytesMax: this.#outlet.appetiteBytes(), recordsMax, reader })
+        const result = await pages.read({ log, from, filters, bytesMax: this.#outlet.appetiteBytes(), recordsMax, reader })
         if (this.#closed) return
         if (result.from > from) this.#outlet.missed(log, from, result.from, result.lost ?? atMost(result.from - from))
-        const took = result.batches.every((batch) => this.#offerAll(follower, batch))
+        const refused = result.batches.findIndex((batch) => !this.#offerAll(follower, batch))
         this.#reportDrops()
-        if (!took) {
+        if (refused >= 0) {
+          pages.keep(log, filters, result, refused)
           this.#outlet.advanced?.(log)
           // The others have their turn first when there is room again.
           this.#behind.delete(follower)

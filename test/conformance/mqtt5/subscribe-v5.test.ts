@@ -124,6 +124,28 @@ test('MQTT-3.8.4-5 a SUBSCRIBE with equal filters is like several: the last one 
   assert.deepEqual(await client.unsubscribe(topic, topic), [0, 0x11])
 })
 
+test('MQTT-3.8.4-1 MQTT-3.10.4-4 thousands of packets that are sent without waiting each have their own answer and their own identifier', async () => {
+  const root = broker.name()
+  const { client } = await broker.persistent()
+  const numbers = Array.from({ length: 3000 }, (_, at) => at + 1)
+  const filtersOf = (number: number) =>
+    Array.from({ length: 1 + (number % 2) }, (_, at) => ({ filter: `${root}/${number}/${at}`, options: (number + at) % 3 }))
+  client.send(Buffer.concat(numbers.map((number) => encodeSubscribe(5, number, filtersOf(number), [['subscriptionIdentifier', number]]))))
+  for (const number of numbers) {
+    const { packetId, reasonCodes } = await client.take('suback')
+    assert.deepEqual([packetId, reasonCodes], [number, filtersOf(number).map(({ options }) => options)])
+  }
+  for (const number of [1, 2, 3000]) {
+    await client.publish(`${root}/${number}/0`, 'x')
+    assert.deepEqual(identifiersOf(await client.receive()), [number])
+  }
+  client.send(Buffer.concat(numbers.map((number) => encodeUnsubscribe(5, number, [`${root}/${number}/0`, `${root}/${number}/1`]))))
+  for (const number of numbers) {
+    const { packetId, reasonCodes } = await client.take('unsuback')
+    assert.deepEqual([packetId, reasonCodes], [number, [0, number % 2 === 1 ? 0 : 0x11]])
+  }
+})
+
 test('MQTT-3.8.4-3 a subscription with the same filter replaces the one before', async () => {
   const topic = broker.name()
   const subscriber = await broker.client()

@@ -48,9 +48,8 @@ export class ArchivedReads {
     this.#unpacker = unpacker
   }
 
-  async read(machine: StripeMachine, request: Request): Promise<ReadResult> {
+  async read(machine: StripeMachine, request: Request, filters = new FilterSet(request.filters)): Promise<ReadResult> {
     const { from, bytesMax, recordsMax, asStored = false } = request
-    const filters = new FilterSet(request.filters)
     if (!isArchived(machine, filters, from)) {
       const result = await machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, asStored)
       if (!isArchived(machine, filters, from)) return withoutKeptLoss(machine, filters, from, result)

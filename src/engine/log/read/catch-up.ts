@@ -105,8 +105,9 @@ export class CatchUp {
   }
 
   /** `request.from` past the end reads from the end: the log has lost what was there. Rejects with dataDamaged. */
-  read({ filters, from, bytesMax, recordsMax, asStored = false }: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
-    return this.readMatching(new FilterSet(filters), from, bytesMax, recordsMax, asStored)
+  read(request: Omit<ReadRequest, 'log'>, filters = new FilterSet(request.filters)): Promise<ReadResult> {
+    const { from, bytesMax, recordsMax, asStored = false } = request
+    return this.readMatching(filters, from, bytesMax, recordsMax, asStored)
   }
 
   async readMatching(

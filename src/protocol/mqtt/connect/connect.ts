@@ -11,7 +11,8 @@ import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import { SessionCore } from '../session/session-core.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
-import { activateSubscriptions, feedFor, releaseExclusive } from '../subscribe/subscribe.ts'
+import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
+import { releaseExclusive } from '../subscribe/unsubscribe.ts'
 import { openOwnSession } from './session-claim.ts'
 
 /** What CONNACK says of a connection that is accepted. */

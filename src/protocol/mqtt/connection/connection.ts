@@ -28,7 +28,8 @@ import { handlePublish } from '../publish/publish.ts'
 import { tellTooLarge } from '../session/dropped-messages.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { reviewSession } from '../subscribe/access-review.ts'
-import { handleSubscribe, handleUnsubscribe } from '../subscribe/subscribe.ts'
+import { takeSubscribe } from '../subscribe/subscribe.ts'
+import { takeUnsubscribe } from '../subscribe/unsubscribe.ts'
 import { arrivalOf, tellConnected, tellDisconnected } from './client-description.ts'
 import { closeReasonOf } from './close-reason.ts'
 import { causeOf, tellTakenOver } from './disconnect-cause.ts'
@@ -125,9 +126,10 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     else this.onEnd()
   }
 
-  /** Neither messages that wait to be stored nor answers that the client does not read pile up. */
+  /** Nothing piles up: neither messages that wait to be stored, nor subscriptions, nor answers that the client does not read. */
   get relieved(): boolean {
-    return !this.#out.overfull && (this.#session === undefined || this.#session.inbound.size < INBOUND_MAX)
+    const session = this.#session
+    return !this.#out.overfull && (session === undefined || (session.inbound.size < INBOUND_MAX && session.changes.hasRoom))
   }
 
   get publisher(): number {
@@ -206,20 +208,13 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   }
 
   onSubscribe(packet: SubscribePacket): void {
-    const session = this.#session
-    if (session === undefined) {
-      this.#tooEarly()
-      return
-    }
-    const retained = this.#context.publisher.retainedWrites.settled()
-    const change = () => handleSubscribe(session, packet, this.#out, retained)
-    if (!session.enqueue(change)) this.disconnect(REASON.quotaExceeded)
+    if (this.#session === undefined) this.#tooEarly()
+    else if (!takeSubscribe(this.#session, packet, this.#out)) this.disconnect(REASON.quotaExceeded)
   }
 
   onUnsubscribe(packet: UnsubscribePacket): void {
-    const session = this.#session
-    if (session === undefined) this.#tooEarly()
-    else if (!session.enqueue(() => handleUnsubscribe(session, packet, this.#out))) this.disconnect(REASON.quotaExceeded)
+    if (this.#session === undefined) this.#tooEarly()
+    else if (!takeUnsubscribe(this.#session, packet, this.#out)) this.disconnect(REASON.quotaExceeded)
   }
 
   onPingreq(): void {

@@ -76,7 +76,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   /** Of a session that was there before this connection. */
   #resends: SessionResends | undefined
   readonly held: HeldPackets
-  readonly #changes = new ChangeQueue(this)
+  readonly changes: ChangeQueue<SessionCore> = new ChangeQueue<SessionCore>(this)
   #closing: Promise<void> | undefined
   #isClosed = false
 
@@ -275,17 +275,9 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.replays.resume()
   }
 
-  /** Runs changes of the subscriptions one after the other, in the order in which the client asked. False when too many wait. */
-  enqueue(change: () => Promise<void>): boolean {
-    return this.#changes.add(async () => {
-      await this.context.changes.enter()
-      await change()
-    })
-  }
-
   /** Resolves when all that the client has asked for is answered. */
   async answered(): Promise<void> {
-    await this.#changes.settled()
+    await this.changes.settled()
     await this.inbound.emptied()
   }
 
@@ -296,7 +288,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   // ---- the consumer's questions
 
   filters(): readonly string[] {
-    return [...this.subscriptions.values()].filter(({ qos }) => qos > 0 || this.storesQos0).map(({ filter }) => filter)
+    return this.subscriptions.filters(this.storesQos0)
   }
 
   get laggards(): Laggards {
@@ -435,7 +427,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const turn = context.changes.enter()
     if (turn !== undefined) await turn
     // Subscriptions that the client asked for before it left are there when it comes back.
-    if (this.persistent && !this.#changes.isEmpty) await this.#changes.settled()
+    if (this.persistent && !this.changes.isEmpty) await this.changes.settled()
     this.#isClosed = true
     const owed = this.feeds.close()
     this.cursors.close()
@@ -443,7 +435,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     context.fanOut.leave(this)
     this.#resends?.close()
     this.held.drop()
-    this.#changes.close()
+    this.changes.close()
     for (const filter of this.subscriptions.keys()) {
       context.table.remove(this, filter)
       context.store.deregister(filter)

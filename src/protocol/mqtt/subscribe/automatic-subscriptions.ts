@@ -13,9 +13,9 @@ export async function prepareAutomatic(session: SessionCore): Promise<Prepared |
   if (wanted.length === 0) return undefined
   const requests = wanted.map((request) => {
     const { prefix, filter, exclusive } = parseFilterName(request.filter)
-    return { request: { ...request, filter: exclusive ? filter : prefix + filter }, exclusive, refusal: REASON.success }
+    return { request: { ...request, filter: exclusive ? filter : prefix + filter }, exclusive, identifier: 0, refusal: REASON.success }
   })
-  const prepared = await prepareSubscriptions(session, requests, 0)
+  const prepared = await prepareSubscriptions(session, requests)
   const refused = prepared.reasonCodes.filter(isFailure).length
   if (refused > 0) context.logger.log('debug', 'automatic subscriptions were refused', { client: session.clientId, refused })
   return prepared

@@ -1,28 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-// SUBSCRIBE and UNSUBSCRIBE (MQTT 5 sections 3.8, 3.10). SUBACK leaves when every publish that begins from then on is delivered, and the
+// SUBSCRIBE (MQTT 5 section 3.8). SUBACK leaves when every publish that begins from then on is delivered, and the
 // subscriptions of a session that outlives its connection are committed (Q16).
 
+import { must } from '#base/assert'
 import { isSystemFilter } from '#broker'
 import type { LogId } from '#contract/client/engine-client'
-import type { Session, Subscription } from '#contract/record/session'
+import type { Subscription } from '#contract/record/session'
 import { beginIn, ConcernedLogs, isShared, parseShared, type ReplayStart, replayStarts } from '#messaging'
-import { REASON, type SubscribePacket, type SubscriptionRequest, type UnsubscribePacket } from '../codec/index.ts'
+import { REASON, type SubscribePacket, type SubscriptionRequest } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'
 import { RetainedFeed } from '../retained/retained-feed.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import type { SharedGrant } from '../session/shared-subscriptions.ts'
 import { storedForm } from '../session/stored-subscription.ts'
+import { hasPrefix } from '../topic/filter-name.ts'
 import { reviewSession, tellDenied } from './access-review.ts'
 import { claimExclusive } from './exclusive-claim.ts'
-import { readReplay } from './replay-request.ts'
-import { tellSubscribed, tellUnsubscribed } from './subscription-events.ts'
+import { type ReplayRequest, readReplay } from './replay-request.ts'
+import { tellSubscribed } from './subscription-events.ts'
 import { isNodeFull, requestsOf } from './subscription-limits.ts'
-import { type NamedRequest, nameFilter } from './subscription-name.ts'
+import type { NamedRequest } from './subscription-name.ts'
+import { removeSubscription } from './unsubscribe.ts'
 
 /** Answers with one reason code for each filter, in their order; `reasonString` says why, for people. */
 interface Answers {
   sendSuback(packetId: number, reasonCodes: readonly number[], reasonString?: string): void
-  sendUnsuback(packetId: number, reasonCodes: readonly number[]): void
 }
 
 interface Granted {
@@ -44,22 +46,39 @@ export interface Prepared {
   readonly rulesVersion: number
 }
 
-/** `retained` resolves when the retained messages that came before the packet are stored; undefined when all are. */
-export async function handleSubscribe(
-  session: SessionCore,
-  packet: SubscribePacket,
-  answers: Answers,
-  retained?: Promise<void>,
-): Promise<void> {
-  const requests = requestsOf(session, packet)
-  const asked = readReplay(packet)
-  if (asked.kind === 'malformed') {
-    const refused = packet.filters.map(() => REASON.implementationSpecificError)
-    answers.sendSuback(packet.packetId, refused, asked.reason)
+/** A SUBSCRIBE that waits for its turn. */
+interface Asked {
+  readonly packet: SubscribePacket
+  readonly answers: Answers
+  readonly replay: ReplayRequest
+  /** Resolves when the retained messages that came before the packet are stored; undefined when all are. */
+  readonly retained: Promise<void> | undefined
+}
+
+/** False when too many packets of the client wait. */
+export function takeSubscribe(session: SessionCore, packet: SubscribePacket, answers: Answers): boolean {
+  const replay = readReplay(packet)
+  const retained = session.context.publisher.retainedWrites.settled()
+  // Replays, shared and exclusive filters take turns, and would hold up the answers to the packets before them.
+  const mayJoin = replay.kind === 'read' && replay.start === undefined && !packet.filters.some(({ filter }) => hasPrefix(filter))
+  return session.changes.add({
+    handle: subscribe,
+    packet: { packet, answers, replay, retained },
+    filterCount: packet.filters.length,
+    mayJoin,
+  })
+}
+
+async function subscribe(session: SessionCore, asked: readonly Asked[]): Promise<void> {
+  const first = must(asked[0], 'a change has a packet')
+  const requests = asked.flatMap(({ packet }) => requestsOf(session, packet))
+  if (first.replay.kind === 'malformed') {
+    const refused = requests.map(() => REASON.implementationSpecificError)
+    first.answers.sendSuback(first.packet.packetId, refused, first.replay.reason)
     return
   }
-  if (retained !== undefined) await retained
-  const prepared = await prepareSubscriptions(session, requests, packet.identifier, asked.start)
+  for (const { retained } of asked) if (retained !== undefined) await retained
+  const prepared = await prepareSubscriptions(session, requests, first.replay.start)
   if (session.closed) {
     for (const { subscription, shared } of prepared.granted) if (shared === undefined) session.context.store.deregister(subscription.filter)
     return
@@ -72,7 +91,8 @@ export async function handleSubscribe(
   const replays = prepared.granted.some(({ subscription }) => subscription.replay === true)
   if (session.persistent && replays) await session.context.saver.saveNow(session)
   if (session.closed) return
-  answers.sendSuback(packet.packetId, prepared.reasonCodes)
+  const reasonCodes = [...prepared.reasonCodes]
+  for (const { packet, answers } of asked) answers.sendSuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
   tellSubscribed(session, prepared.granted)
   session.replays.resume()
   for (const feed of feeds) session.feeds.add(feed)
@@ -83,7 +103,6 @@ export async function handleSubscribe(
 export async function prepareSubscriptions(
   session: SessionCore,
   requests: readonly NamedRequest[],
-  identifier: number,
   replay?: ReplayStart,
 ): Promise<Prepared> {
   const { context } = session
@@ -106,7 +125,7 @@ export async function prepareSubscriptions(
       reasonCodes.push(refusal)
       continue
     }
-    const grant = register(session, concerned, named, identifier, replay)
+    const grant = register(session, concerned, named, replay)
     // In a cluster each registration waits for other nodes, so plain filters wait together. A seat in a group may be refused, and a replay reads the logs: these take turns.
     if ((isShared(filter) || replay !== undefined) && (await grant) === undefined) {
       reasonCodes.push(REASON.quotaExceeded)
@@ -170,8 +189,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: NamedRequ
 async function register(
   session: SessionCore,
   concerned: ConcernedLogs,
-  { request, exclusive }: NamedRequest,
-  identifier: number,
+  { request, exclusive, identifier }: NamedRequest,
   replay: ReplayStart | undefined,
 ): Promise<Granted | undefined> {
   const { filter, noLocal, retainAsPublished } = request
@@ -214,7 +232,7 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
   if (subscription.replay === true) {
     if (goesOn === true) session.replays.update(subscription)
     else {
-      remove(session, filter)
+      removeSubscription(session, filter)
       session.replays.start(subscription, concerned.of(filter))
     }
     return undefined
@@ -254,49 +272,6 @@ function passOver(
 /** A subscription at QoS 0 goes on being served while it is replaced. What has passed until now is not owed again at a higher QoS. */
 const endsOf = ({ store }: BrokerContext, logs: readonly LogId[]): Subscription['since'] =>
   logs.map((log) => ({ log, position: store.extent(log).end }))
-
-export async function handleUnsubscribe(session: SessionCore, packet: UnsubscribePacket, answers: Answers): Promise<void> {
-  const { context } = session
-  const filters = packet.filters.map((name) => nameFilter(session, name)?.filter)
-  const ending = filters.flatMap((filter) =>
-    filter === undefined
-      ? []
-      : (session.subscriptions.get(filter) ?? session.shared.subscription(filter) ?? session.replays.get(filter) ?? []),
-  )
-  for (const { filter } of ending) await session.shared.leaving(filter)
-  if (session.persistent && ending.length > 0) {
-    const { tenant, clientId } = session.record
-    const names = ending.map(({ filter }) => filter)
-    const written = await context.meta.unsubscribe({ tenant, clientId }, session.epoch, names)
-    if (written.kind === 'fenced') session.link.takenOver()
-  }
-  await releaseExclusive(context, session.record, ending)
-  context.fanOut.settle(session)
-  if (session.closed) return
-  const reasonCodes = filters.map((filter) => {
-    if (filter !== undefined && session.shared.remove(filter)) return REASON.success
-    if (filter === undefined) return REASON.noSubscriptionExisted
-    return session.replays.stop(filter) || remove(session, filter) ? REASON.success : REASON.noSubscriptionExisted
-  })
-  answers.sendUnsuback(packet.packetId, reasonCodes)
-  tellUnsubscribed(session, filters, reasonCodes)
-}
-
-/** False when there is no such subscription. */
-function remove(session: SessionCore, filter: string): boolean {
-  const { context } = session
-  if (!session.subscriptions.delete(filter)) return false
-  context.table.remove(session, filter)
-  context.store.deregister(filter)
-  session.feeds.stop(filter)
-  return true
-}
-
-/** Subscriptions that have ended leave their filters to others. */
-export async function releaseExclusive({ meta }: BrokerContext, owner: Session, ended: readonly Subscription[]): Promise<void> {
-  const filters = ended.filter(({ exclusive }) => exclusive === true).map(({ filter }) => filter)
-  if (filters.length > 0) await meta.exclusive.release(filters, owner)
-}
 
 /** Call it in the turn in which the subscription becomes live. `logs`: all that it concerns. */
 export function feedFor(session: SessionCore, subscription: Subscription, logs: readonly LogId[]): RetainedFeed {

@@ -5,12 +5,14 @@ import type { SessionCore } from '../session/session-core.ts'
 import { type NamedRequest, nameRequest } from './subscription-name.ts'
 
 /** What a packet asks for. What comes after the filters that one packet may have is refused without a look at it. */
-export function requestsOf(session: SessionCore, { filters }: SubscribePacket): readonly NamedRequest[] {
+export function requestsOf(session: SessionCore, { filters, identifier }: SubscribePacket): readonly NamedRequest[] {
   const { config, metrics } = session.context
   const { subscribeFiltersMax } = config
   if (filters.length > subscribeFiltersMax) metrics.limits.subscribe_filters.add(1)
   return filters.map((request, at) =>
-    at < subscribeFiltersMax ? nameRequest(session, request) : { request, exclusive: false, refusal: REASON.quotaExceeded },
+    at < subscribeFiltersMax
+      ? nameRequest(session, request, identifier)
+      : { request, exclusive: false, identifier, refusal: REASON.quotaExceeded },
   )
 }
 

@@ -9,6 +9,8 @@ export interface NamedRequest {
   readonly request: SubscriptionRequest
   /** No other session may have the filter exclusively. */
   readonly exclusive: boolean
+  /** The subscription identifier of its packet; 0 for none. */
+  readonly identifier: number
   /** Why there is no such subscription; REASON.success when there may be. */
   readonly refusal: number
 }
@@ -25,10 +27,10 @@ export function nameFilter(
   return { filter: exclusive ? rewritten : prefix + rewritten, exclusive }
 }
 
-export function nameRequest(session: SessionCore, request: SubscriptionRequest): NamedRequest {
+export function nameRequest(session: SessionCore, request: SubscriptionRequest, identifier: number): NamedRequest {
   const named = nameFilter(session, request.filter)
   if (named === undefined || (named.exclusive && !session.context.config.exclusiveAvailable)) {
-    return { request, exclusive: false, refusal: REASON.topicFilterInvalid }
+    return { request, exclusive: false, identifier, refusal: REASON.topicFilterInvalid }
   }
-  return { request: { ...request, filter: named.filter }, exclusive: named.exclusive, refusal: REASON.success }
+  return { request: { ...request, filter: named.filter }, exclusive: named.exclusive, identifier, refusal: REASON.success }
 }

@@ -21,6 +21,7 @@ class Receiver implements Outlet, Subscriber {
   since = 0
   room = Number.POSITIVE_INFINITY
   failure: unknown
+  manyFilters: readonly string[] | undefined
   readonly #store: FakeShardStore
   readonly #filter: string
 
@@ -49,7 +50,7 @@ class Receiver implements Outlet, Subscriber {
   }
 
   filters(): readonly string[] {
-    return [this.#filter]
+    return this.manyFilters ?? [this.#filter]
   }
 
   claim(_topic: string, _log: LogId, position: number): Target | undefined {
@@ -299,4 +300,50 @@ test('logs in which nothing has happened are not read', async () => {
   receiver.consumer.resume()
   await settled()
   assert.deepEqual(store.reads, [])
+})
+
+/** Has a thousand filters, and lacks 300 records in batches of seven. */
+function behindWithManyFilters() {
+  const store = new FakeShardStore()
+  const receiver = new Receiver(store, 't')
+  receiver.manyFilters = ['t', ...Array.from({ length: 1000 }, (_, at) => `other/${at}`)]
+  receiver.room = 0
+  const payloads = Array.from({ length: 300 }, (_, at) => String(at))
+  for (let at = 0; at < payloads.length; at += 7) store.store(DURABLE, batchOf('t', payloads.slice(at, at + 7)))
+  const take = async (count: number): Promise<void> => {
+    receiver.room = count
+    receiver.consumer.resume()
+    await settled()
+  }
+  return { store, receiver, payloads, take }
+}
+
+test('D-518 a consumer with many filters does not read anew each time that it has room for a few records', async () => {
+  const { store, receiver, payloads, take } = behindWithManyFilters()
+  const read = store.read.bind(store)
+  // One page for all that is there.
+  store.read = async (request) => {
+    const page = await read(request)
+    const rest = page.atEnd ? undefined : await store.read({ ...request, from: page.next })
+    return rest === undefined ? page : { ...rest, from: page.from, batches: [...page.batches, ...rest.batches] }
+  }
+  await take(10)
+  const reads = store.reads.length
+  assert.ok(store.reads.every(({ bytesMax, recordsMax }) => bytesMax > 60_000 && recordsMax === undefined))
+  store.store(DURABLE, batchOf('t', ['later']))
+  while (receiver.received.length < 290) await take(10)
+  assert.equal(store.reads.length, reads)
+  assert.deepEqual(receiver.consumer.positions(), [{ log: DURABLE, next: 290 }])
+  await take(100)
+  assert.deepEqual(receiver.received, [...payloads, 'later'])
+})
+
+test('D-518 what was read for other filters is not used', async () => {
+  const { store, receiver, take } = behindWithManyFilters()
+  await take(3)
+  receiver.manyFilters = [...(receiver.manyFilters ?? []), 'one/more']
+  await take(1)
+  assert.deepEqual(store.reads.at(-1)?.filters, receiver.manyFilters)
+  assert.equal(store.reads.at(-1)?.from, 3)
+  assert.deepEqual(receiver.received, ['0', '1', '2', '3'])
 })

@@ -79,3 +79,34 @@ test('any number of topics can be claimed', () => {
   const subscriptions = withAll(subscription('many/#'))
   for (let at = 0; at < 5000; at++) assert.equal(subscriptions.claim(`many/${at % 3000}`, LOG, at)?.qos, 1)
 })
+
+test('a session with many subscriptions claims what one with few does, and keeps its list of filters until one changes', () => {
+  const few = [subscription('a/#', { identifier: 1 }), subscription('+/b', { qos: 2, identifier: 2 }), subscription('a/b', { qos: 0 })]
+  const others = Array.from({ length: 100 }, (_, at) => subscription(`other/${at}/+`))
+  const [short, long] = [withAll(...few), withAll(...others, ...few)]
+  for (const topic of ['a', 'a/b', 'a/b/c', '$a/b', 'x/b', 'b'])
+    assert.deepEqual(long.claim(topic, LOG, 0), short.claim(topic, LOG, 0), topic)
+  assert.deepEqual([short.filters(false), short.filters(true).length], [['a/#', '+/b'], 3])
+  const filters = long.filters(false)
+  assert.deepEqual([filters.length, long.filters(true).length], [102, 103])
+  assert.equal(long.filters(false), filters)
+  long.delete('+/b')
+  assert.equal(long.claim('x/b', LOG, 0), undefined)
+  assert.deepEqual([filters.length, long.filters(false).length], [102, 101])
+})
+
+test('the claim on a topic looks at no subscription that does not match it, however many there are', () => {
+  let looks = 0
+  const watched = (filter: string): Subscription => ({
+    ...subscription(filter),
+    get filter() {
+      looks++
+      return filter
+    },
+  })
+  const subscriptions = withAll(...Array.from({ length: 2000 }, (_, at) => watched(`meter/${at}/#`)))
+  subscriptions.claim('first', LOG, 0)
+  looks = 0
+  for (let at = 0; at < 2000; at++) assert.equal(subscriptions.claim(`meter/${at}/power`, LOG, 0)?.qos, 1)
+  assert.ok(looks <= 2000, `${looks} looks`)
+})

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// UNSUBSCRIBE (MQTT 5 section 3.10). UNSUBACK leaves when the end of the subscriptions is committed, for a session that outlives its connection.
+
+import type { Session, Subscription } from '#contract/record/session'
+import { REASON, type UnsubscribePacket } from '../codec/index.ts'
+import type { BrokerContext } from '../context.ts'
+import type { SessionCore } from '../session/session-core.ts'
+import { hasPrefix } from '../topic/filter-name.ts'
+import { tellUnsubscribed } from './subscription-events.ts'
+import { nameFilter } from './subscription-name.ts'
+
+/** Answers with one reason code for each filter, in their order. */
+interface Answers {
+  sendUnsuback(packetId: number, reasonCodes: readonly number[]): void
+}
+
+/** An UNSUBSCRIBE that waits for its turn. */
+interface Asked {
+  readonly packet: UnsubscribePacket
+  readonly answers: Answers
+}
+
+/** False when too many packets of the client wait. */
+export function takeUnsubscribe(session: SessionCore, packet: UnsubscribePacket, answers: Answers): boolean {
+  const { filters } = packet
+  return session.changes.add({
+    handle: unsubscribe,
+    packet: { packet, answers },
+    filterCount: filters.length,
+    mayJoin: !filters.some(hasPrefix),
+  })
+}
+
+async function unsubscribe(session: SessionCore, asked: readonly Asked[]): Promise<void> {
+  const { context } = session
+  const filters = asked.flatMap(({ packet }) => packet.filters).map((name) => nameFilter(session, name)?.filter)
+  const ending = filters.flatMap((filter) =>
+    filter === undefined
+      ? []
+      : (session.subscriptions.get(filter) ?? session.shared.subscription(filter) ?? session.replays.get(filter) ?? []),
+  )
+  for (const { filter } of ending) await session.shared.leaving(filter)
+  if (session.persistent && ending.length > 0) {
+    const { tenant, clientId } = session.record
+    const names = ending.map(({ filter }) => filter)
+    const written = await context.meta.unsubscribe({ tenant, clientId }, session.epoch, names)
+    if (written.kind === 'fenced') session.link.takenOver()
+  }
+  await releaseExclusive(context, session.record, ending)
+  context.fanOut.settle(session)
+  if (session.closed) return
+  const reasonCodes = filters.map((filter) => {
+    if (filter !== undefined && session.shared.remove(filter)) return REASON.success
+    if (filter === undefined) return REASON.noSubscriptionExisted
+    return session.replays.stop(filter) || removeSubscription(session, filter) ? REASON.success : REASON.noSubscriptionExisted
+  })
+  const unanswered = [...reasonCodes]
+  for (const { packet, answers } of asked) answers.sendUnsuback(packet.packetId, unanswered.splice(0, packet.filters.length))
+  tellUnsubscribed(session, filters, reasonCodes)
+}
+
+/** False when there is no such subscription. */
+export function removeSubscription(session: SessionCore, filter: string): boolean {
+  const { context } = session
+  if (!session.subscriptions.delete(filter)) return false
+  context.table.remove(session, filter)
+  context.store.deregister(filter)
+  session.feeds.stop(filter)
+  return true
+}
+
+/** Subscriptions that have ended leave their filters to others. */
+export async function releaseExclusive({ meta }: BrokerContext, owner: Session, ended: readonly Subscription[]): Promise<void> {
+  const filters = ended.filter(({ exclusive }) => exclusive === true).map(({ filter }) => filter)
+  if (filters.length > 0) await meta.exclusive.release(filters, owner)
+}
