@@ -22,6 +22,9 @@ import { isNodeFull, requestsOf } from './subscription-limits.ts'
 import type { NamedRequest } from './subscription-name.ts'
 import { removeSubscription } from './unsubscribe.ts'
 
+/** Filters that are registered before others may have a turn: one packet may have a hundred thousand. */
+const TURN_FILTERS = 256
+
 /** Answers with one reason code for each filter, in their order; `reasonString` says why, for people. */
 interface Answers {
   sendSuback(packetId: number, reasonCodes: readonly number[], reasonString?: string): void
@@ -112,7 +115,8 @@ export async function prepareSubscriptions(
   const grants: Promise<Granted | undefined>[] = []
   const names = new Set<string>()
   let count = session.subscriptions.size + session.shared.size + session.replays.size
-  for (const named of requests) {
+  for (const [at, named] of requests.entries()) {
+    if (at > 0 && at % TURN_FILTERS === 0) await context.changes.enter()
     const { filter } = named.request
     const known = session.subscriptions.has(filter) || session.shared.has(filter) || session.replays.has(filter) || names.has(filter)
     const unable = replay !== undefined && isShared(filter) ? REASON.implementationSpecificError : REASON.success
