@@ -74,7 +74,7 @@ export class GroupClient {
   readonly #share: LoopShare
   readonly #patience: ReadPatience
   readonly #counters: GroupCounters
-  /** Submitted in this turn; goes out with the next microtask. */
+  /** Submitted in this turn; goes out at its end (D-335). */
   #submitted: Submitted[] = []
   #inFlight = 0
   /** Applied, in their order; some of the first one's commands may have had their replies. */
@@ -121,7 +121,7 @@ export class GroupClient {
     const refusal = this.#gate.refusal(command)
     if (refusal !== undefined) return Promise.reject(refusal)
     return new Promise((resolve, reject) => {
-      if (this.#submitted.length === 0) queueMicrotask(() => this.#flush())
+      if (this.#submitted.length === 0) this.#clock.endOfTurn(() => this.#flush())
       this.#submitted.push({ type: command.type, body: command.body, isRepeated, resolve: resolve as (reply: unknown) => void, reject })
       this.#inFlight++
     })
