@@ -10,7 +10,7 @@ import { isValidFilter } from '#base/topic-filter'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, eventRoute, NODE_QUERY, RequestProblem, TIME } from '#contract/http/route'
 import type { PacketTraces, Trace, TracedConnection, TracedPacket, TraceTarget } from '../trace/packet-traces.ts'
-import { PAYLOAD, payloadIn } from './payload-admin.ts'
+import { PAYLOAD, payloadIn } from './message/payload-admin.ts'
 
 /** Packets that wait for a caller who reads slowly. */
 const WAITING_MAX = 1_000

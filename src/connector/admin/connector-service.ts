@@ -10,7 +10,7 @@ import { type ConnectorTable, type Definition, readDefinition } from '../definit
 import { keepSecrets, resolveSecrets, type SecretPlaces, withoutSecrets } from '../definition/secrets.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { KeeperFigures } from '../run/keeper.ts'
-import type { Letter } from '../run/letter-box.ts'
+import type { Letter } from '../run/letter/letter-box.ts'
 import type { Totals } from '../run/progress-store.ts'
 import type { LastError } from '../run/standing.ts'
 import type { SinkRecord } from '../sink/sink.ts'

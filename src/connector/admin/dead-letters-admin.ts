@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, route, TIME } from '#contract/http/route'
-import type { Letter } from '../run/letter-box.ts'
+import type { Letter } from '../run/letter/letter-box.ts'
 import { NAME } from './connector-name.ts'
 import type { ConnectorService } from './connector-service.ts'
 

@@ -22,7 +22,7 @@ import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import type { PublishMessage, RunCounters } from './connector-run.ts'
 import { Keeper, type KeeperParts } from './keeper.ts'
-import { LetterBox } from './letter-box.ts'
+import { LetterBox } from './letter/letter-box.ts'
 import { NO_TOTALS, ProgressStore } from './progress-store.ts'
 import { startPlaces } from './start-places.ts'
 

@@ -4,7 +4,7 @@
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 import type { Refusal, Sink, WriteOutcome } from '../sink/sink.ts'
-import type { DeadLetters } from './dead-letters.ts'
+import type { DeadLetters } from './letter/dead-letters.ts'
 import { BLOCKED_MS, RetryWaits, thrownBy } from './retry-waits.ts'
 import type { Standing } from './standing.ts'
 import type { StoredRecord } from './stored-record.ts'

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatStoredPassword, hashWithScrypt, SALT_BYTES } from '#base/password'
 import { CryptoRandom, NodeHashing } from '#runtime'
-import { ensureFirstOperator, type Operators } from '../../../../src/server/admin/first-operator.ts'
-import type { Operator } from '../../../../src/server/admin/operator.ts'
+import { ensureFirstOperator, type Operators } from '../../../../../src/server/admin/operator/first-operator.ts'
+import type { Operator } from '../../../../../src/server/admin/operator/operator.ts'
 
 test('nodes that start together with the same password make one operator: a login with it stays good', async () => {
   const hashing = new NodeHashing(4)

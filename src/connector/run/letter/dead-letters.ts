@@ -11,8 +11,8 @@ import type { MessageProperties } from '#contract/client/message-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, PUBLISHER_NONE } from '#contract/record/record-batch'
 import { DEAD_LETTER, type ShardStore } from '#messaging'
-import type { SinkRecord } from '../sink/sink.ts'
-import type { Standing } from './standing.ts'
+import type { SinkRecord } from '../../sink/sink.ts'
+import type { Standing } from '../standing.ts'
 
 export const deadLetterTopic = (connector: string): string => `$dlq/${connector}`
 

@@ -5,7 +5,7 @@ import type { MessageProperties } from '#contract/client/message-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
 import { deadLetterTopic, LETTER } from './dead-letters.ts'
-import { isDurable, mayHold } from './log-reader.ts'
+import { isDurable, mayHold } from '../log-reader.ts'
 
 export interface Letter {
   /** Of the record. */

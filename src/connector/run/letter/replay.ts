@@ -6,7 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { DeadLetters } from './dead-letters.ts'
 import { type Letter, type LetterBox, recordProperties } from './letter-box.ts'
-import { StoredRecord } from './stored-record.ts'
+import { StoredRecord } from '../stored-record.ts'
 
 export interface ReplayParts {
   readonly clock: Clock
