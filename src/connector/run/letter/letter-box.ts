@@ -4,8 +4,8 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
-import { deadLetterTopic, LETTER } from './dead-letters.ts'
 import { isDurable, mayHold } from '../log-reader.ts'
+import { deadLetterTopic, LETTER } from './dead-letters.ts'
 
 export interface Letter {
   /** Of the record. */

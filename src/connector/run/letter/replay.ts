@@ -4,9 +4,9 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { MessageProperties } from '#contract/client/message-client'
+import { StoredRecord } from '../stored-record.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import { type Letter, type LetterBox, recordProperties } from './letter-box.ts'
-import { StoredRecord } from '../stored-record.ts'
 
 export interface ReplayParts {
   readonly clock: Clock
