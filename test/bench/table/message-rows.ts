@@ -62,17 +62,31 @@ function fsyncMs(contenders: Contenders): number {
   return median(timesMs)
 }
 
+/** The two of a cluster's row get their load in turn, so often: the speed of a machine changes from second to second. */
+const CLUSTER_TURNS = 7
+
+/** Medians, but all messages that are missing. */
+function summaryOf(samples: readonly Figures[]): Figures {
+  const valuesOf = (figure: string): number[] => samples.map((sample) => sample[figure] ?? Number.NaN)
+  const of = (figure: string): number =>
+    figure === 'missing' ? valuesOf(figure).reduce((sum, count) => sum + count) : median(valuesOf(figure))
+  return Object.fromEntries(Object.keys(samples[0] ?? {}).map((figure) => [figure, of(figure)]))
+}
+
 /** Publishers on one node of three and subscribers on another, beside one node that has both. */
 function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures): Row {
   const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
-    const readings: Readings = new Map()
-    for (const subject of ['three nodes', 'one node']) {
-      const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster()
-      const cost = await runTraffic(contender, traffic, seconds, subject === 'one node' ? 6 : 15)
-      readings.set(subject, { ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
-      await contender.stop()
-    }
-    return readings
+    const subjects = [
+      { subject: 'three nodes', contender: await contenders.startCluster(), warmUpSeconds: 15, samples: [] as Figures[] },
+      { subject: 'one node', contender: await startNode(contenders, ''), warmUpSeconds: 6, samples: [] as Figures[] },
+    ]
+    for (let turn = 0; turn < CLUSTER_TURNS; turn++)
+      for (const { contender, warmUpSeconds, samples } of subjects) {
+        const cost = await runTraffic(contender, traffic, seconds / 2, turn === 0 ? warmUpSeconds : 0.2)
+        samples.push({ ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
+      }
+    for (const { contender } of subjects) await contender.stop()
+    return new Map(subjects.map(({ subject, samples }) => [subject, summaryOf(samples)]))
   }
   return { name, measure }
 }
