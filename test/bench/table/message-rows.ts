@@ -62,7 +62,7 @@ function fsyncMs(contenders: Contenders): number {
   return median(timesMs)
 }
 
-/** The two of a cluster's row get their load in turn, so often: the speed of a machine changes from second to second. */
+/** Subjects of a row about three nodes get their load so often, in turn: the speed of a machine changes from second to second. */
 const CLUSTER_TURNS = 7
 
 /** Medians, but all messages that are missing. */
@@ -75,18 +75,25 @@ function summaryOf(samples: readonly Figures[]): Figures {
 
 /** Publishers on one node of three and subscribers on another, beside one node that has both. */
 function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures): Row {
-  const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
-    const subjects = [
-      { subject: 'three nodes', contender: await contenders.startCluster(), warmUpSeconds: 15, samples: [] as Figures[] },
-      { subject: 'one node', contender: await startNode(contenders, ''), warmUpSeconds: 6, samples: [] as Figures[] },
-    ]
+  const measureTogether = async (contenders: Contenders, seconds: number, subjects: readonly string[]): Promise<Readings> => {
+    const running = []
+    for (const subject of subjects) {
+      const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster()
+      running.push({ subject, contender, warmUpSeconds: subject === 'one node' ? 6 : 15, samples: [] as Figures[] })
+    }
     for (let turn = 0; turn < CLUSTER_TURNS; turn++)
-      for (const { contender, warmUpSeconds, samples } of subjects) {
+      for (const { contender, warmUpSeconds, samples } of running) {
         const cost = await runTraffic(contender, traffic, seconds / 2, turn === 0 ? warmUpSeconds : 0.2)
         samples.push({ ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
       }
-    for (const { contender } of subjects) await contender.stop()
-    return new Map(subjects.map(({ subject, samples }) => [subject, summaryOf(samples)]))
+    for (const { contender } of running) await contender.stop()
+    return new Map(running.map(({ subject, samples }) => [subject, summaryOf(samples)]))
+  }
+  const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
+    if (traffic.rate === undefined) return await measureTogether(contenders, seconds, ['three nodes', 'one node'])
+    // Beside few messages, the heartbeats of an idle cluster would count as bytes of the one node.
+    const cluster = await measureTogether(contenders, seconds, ['three nodes'])
+    return new Map([...cluster, ...(await measureTogether(contenders, seconds, ['one node']))])
   }
   return { name, measure }
 }
