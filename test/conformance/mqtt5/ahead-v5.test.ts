@@ -59,6 +59,17 @@ test('3.1.4 connections of one client id that follow one another closely are all
   assert.deepEqual([...all].sort(), [...payloads, 'end'])
 })
 
+test('D-576 a message that waits behind a SUBSCRIBE is heard also when the next connection of its client follows at once', async () => {
+  const [topic, clientId] = [broker.name(), broker.name('client')]
+  const payloads = Array.from({ length: 8 }, (_, at) => String(at))
+  const connect = encodeConnect({ ...LOGIN, version: 4, clientId, cleanStart: false, will: { topic, payload: 'will' } })
+  const subscribe = encodeSubscribe(4, 1, [{ filter: broker.name(), options: 1 }])
+  const all = await heard(topic, clientId, payloads.length, async () => {
+    for (const payload of payloads) await drop(4, connect, subscribe, encodePublish(4, { topic, payload }), encodeDisconnect())
+  })
+  assert.deepEqual([...all].sort(), [...payloads, 'end'])
+})
+
 test('3.8.4 a persistent session has the subscriptions for which its client did not wait', async () => {
   const topic = broker.name()
   const clientId = broker.name('client')

@@ -146,6 +146,27 @@ test('MQTT-3.8.4-1 MQTT-3.10.4-4 thousands of packets that are sent without wait
   }
 })
 
+for (const qos of [0, 1] as const)
+  test(`D-576 a client that does not wait for SUBACK and UNSUBACK gets its own messages of QoS ${qos} from between them`, async () => {
+    for (const client of [await broker.client(), (await broker.persistent()).client]) {
+      const [topic, other] = [broker.name(), broker.name()]
+      const subscribe = (packetId: number, filter: string): Buffer => encodeSubscribe(5, packetId, [{ filter, options: qos }])
+      client.send(
+        subscribe(101, topic),
+        encodePublish(5, { topic: broker.name(), payload: 'online', qos: 1, packetId: 102, retain: true }),
+        encodePublish(5, { topic, payload: 'own', qos, packetId: 103 }),
+        subscribe(104, other),
+      )
+      assert.equal((await client.receive()).payload, 'own')
+      client.send(
+        encodeUnsubscribe(5, 105, [topic]),
+        encodePublish(5, { topic, payload: 'unwanted', qos, packetId: 106 }),
+        encodePublish(5, { topic: other, payload: 'wanted', qos, packetId: 107 }),
+      )
+      assert.equal((await client.receive()).payload, 'wanted')
+    }
+  })
+
 test('MQTT-3.8.4-3 a subscription with the same filter replaces the one before', async () => {
   const topic = broker.name()
   const subscriber = await broker.client()

@@ -39,6 +39,7 @@ import { ListedClient } from './listed-client.ts'
 import { grantedKeepAlive, Liveness, type Living } from './liveness.ts'
 import { LoginExpiry } from './login-expiry.ts'
 import { Outgoing } from './outgoing.ts'
+import { PublishHold } from './publish-hold.ts'
 import { refusalSentence } from './refusal.ts'
 import { tracedConnection } from './traced-connection.ts'
 
@@ -65,6 +66,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   #authentication: Authentication | undefined
   readonly #liveness: Liveness
   #expiry: LoginExpiry | undefined
+  #hold: PublishHold | undefined
   #ended = false
   #closed = false
   /** Nothing more can come from the client. What came before counts. */
@@ -98,6 +100,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     if (this.#ended) return
     this.#context.metrics.bytesReceived.add(chunk.length)
     const heard = this.#reader.packetCount
+    this.#hold?.expect(chunk.length)
     this.#reader.push(chunk)
     this.#liveness.heard(chunk.length, this.#reader.packetCount > heard)
     if (this.#session !== undefined && !this.#ended) this.#intake.review(chunk.length)
@@ -209,12 +212,21 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   onSubscribe(packet: SubscribePacket): void {
     if (this.#session === undefined) this.#tooEarly()
-    else if (!takeSubscribe(this.#session, packet, this.#out)) this.disconnect(REASON.quotaExceeded)
+    else this.#changed(this.#session, takeSubscribe(this.#session, packet, this.#out))
   }
 
   onUnsubscribe(packet: UnsubscribePacket): void {
     if (this.#session === undefined) this.#tooEarly()
-    else if (!takeUnsubscribe(this.#session, packet, this.#out)) this.disconnect(REASON.quotaExceeded)
+    else this.#changed(this.#session, takeUnsubscribe(this.#session, packet, this.#out))
+  }
+
+  #changed({ changes }: SessionCore, isTaken: boolean): void {
+    if (!isTaken) this.disconnect(REASON.quotaExceeded)
+    this.#hold ??= new PublishHold(this.#context.clock, this.#reader, changes, (isOver) => {
+      if (isOver) this.#hold = undefined
+      this.#finishInput()
+    })
+    this.#hold.changed()
   }
 
   onPingreq(): void {
@@ -308,6 +320,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   }
 
   takenOver(): void {
+    this.#hold?.giveUp()
     tellTakenOver(this.#context, this.#session?.clientId ?? '', this.#channel.remote)
     this.disconnect(REASON.sessionTakenOver)
   }
@@ -337,6 +350,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   async shutDown(reasonCode: number = REASON.serverShuttingDown): Promise<void> {
     // A client that has left does not come back with what it has sent.
     if (this.#closed) await this.#opening
+    this.#hold?.giveUp()
     this.disconnect(reasonCode)
     await this.#opening
     await this.#session?.close(true)

@@ -60,6 +60,9 @@ export class PacketReader {
   #isBridge = false
   /** Set while packets are handed over: a handler that calls `resume` is already in the loop. */
   #isBusy = false
+  #holdsPublishes = false
+  /** Paused for no other reason than that a PUBLISH is held. */
+  #isAtPublish = false
   #sizeMax: number
   /** Result of the last remaining length of more than one byte. */
   #length = 0
@@ -117,6 +120,7 @@ export class PacketReader {
 
   /** Stops between two packets, also in the middle of a chunk. What comes is kept; more than `keptSizeMax` of it ends the connection, so stop the channel too. */
   pause(): void {
+    this.#isAtPublish = false
     if (this.#state !== OPEN) return
     this.#state = PAUSED
     this.#keptSize = 0
@@ -126,12 +130,24 @@ export class PacketReader {
   resume(): void {
     if (this.#state !== PAUSED) return
     this.#state = OPEN
+    this.#isAtPublish = false
     if (this.#isBusy || this.#carryEnd === 0) return
     const bytes = this.#carry
     const start = this.#carryStart
     const end = this.#carryEnd
     this.#dropCarry()
     this.#run(bytes, start, end)
+  }
+
+  /** Pauses before the next PUBLISH, until `releasePublishes`. */
+  holdPublishes(): void {
+    this.#holdsPublishes = true
+  }
+
+  /** Resumes as `resume` does, unless the reader was paused for another reason. */
+  releasePublishes(): void {
+    this.#holdsPublishes = false
+    if (this.#isAtPublish) this.resume()
   }
 
   /** Ends: no call comes after it, whatever is left of the chunk. */
@@ -184,6 +200,11 @@ export class PacketReader {
         return at
       }
       if (end > limit) return at
+      if (this.#holdsPublishes && type === PACKET.publish) {
+        this.pause()
+        this.#isAtPublish = true
+        return at
+      }
       if (this.tap !== undefined) this.tap(bytes.subarray(at, end))
       this.#deliver(type, first, bytes, body, end)
       at = end
@@ -304,7 +325,7 @@ export class PacketReader {
   #completeCarried(chunk: Buffer): void {
     let at = 0
     this.#isBusy = true
-    while (this.#carryEnd > 0 && at < chunk.length) {
+    while (this.#carryEnd > 0 && at < chunk.length && !this.#isAtPublish) {
       const missing = frameSize(this.#carry, this.#carryEnd) - this.#carryEnd
       const taken = Math.min(missing, chunk.length - at)
       this.#append(chunk, at, at + taken)
@@ -317,7 +338,10 @@ export class PacketReader {
     }
     this.#isBusy = false
     if (this.#carryEnd === 0) this.#trimCarry()
-    if (at < chunk.length && this.#state !== DEAD) this.#run(chunk, at, chunk.length)
+    if (at === chunk.length || this.#state === DEAD) return
+    // The carried packet is a PUBLISH that is held.
+    if (this.#carryEnd > 0) this.#append(chunk, at, chunk.length)
+    else this.#run(chunk, at, chunk.length)
   }
 
   #keep(chunk: Buffer): void {

@@ -84,6 +84,40 @@ test('A stream means the same when the reader pauses after every packet, at ever
   }
 })
 
+test('A stream means the same when every PUBLISH is held, at every split', () => {
+  const stream = conversation(5)
+  const whole = new Recorder()
+  whole.reader.push(Buffer.from(stream))
+  for (let size = 1; size <= stream.length; size++) {
+    const held = new Recorder()
+    const publishes = (): number => held.calls.filter(({ call }) => call === 'publish').length
+    held.after = () => held.reader.holdPublishes()
+    for (let at = 0; at < stream.length; at += size) {
+      const chunk = Buffer.from(stream.subarray(at, at + size))
+      const before = publishes()
+      held.reader.push(chunk)
+      assert.equal(publishes(), before)
+      chunk.fill(0xee)
+      // Every second chunk comes while a PUBLISH may still be held.
+      if (at % (2 * size) === 0) continue
+      while (held.reader.isPaused) held.reader.releasePublishes()
+    }
+    while (held.reader.isPaused) held.reader.releasePublishes()
+    assert.deepEqual(held.calls, whole.calls, `pieces of ${size}`)
+  }
+})
+
+test('A reader that is paused while it holds a PUBLISH stays paused when that is released', () => {
+  const recorder = connected(4)
+  recorder.reader.holdPublishes()
+  recorder.reader.push(bytesOf(packet(0x30, text('t'))))
+  recorder.reader.pause()
+  recorder.reader.releasePublishes()
+  assert.deepEqual(recorder.calls, [])
+  recorder.reader.resume()
+  assert.deepEqual(kinds(recorder.calls), ['publish'])
+})
+
 test('Resuming while a packet is handed over goes on in the same loop', () => {
   const recorder = new Recorder()
   recorder.after = () => {
