@@ -86,7 +86,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     const isTaking = (name: string): boolean => this.#taking.has(name)
     this.#desk = new ShareDesk({ shares, saver, clock, standing, isTaking, missed: (name) => void this.#disown(name) })
     this.#lines = new DeskLines(client, clock, () => standing.life, others)
-    this.#leftBehinds = new LeftBehinds(meta, client, others, clock, logger)
+    this.#leftBehinds = new LeftBehinds(meta, side, clock, logger)
     const holdings = holdingsHandler(
       () => standing.life,
       (name) => this.#handOver(name),

@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -56,18 +57,26 @@ interface ToldNode {
 
 type LeftBehindMeta = Pick<MetaClient, 'sessions' | 'sharedMembers' | 'saveCursors'>
 
+interface OtherBrokers {
+  readonly client: Pick<RpcClient, 'unary'>
+  readonly others: () => readonly number[]
+  readonly standing: Pick<ClusterStanding, 'isFenced'>
+}
+
 export class LeftBehinds {
   readonly #meta: LeftBehindMeta
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #others: () => readonly number[]
+  readonly #standing: Pick<ClusterStanding, 'isFenced'>
   readonly #clock: Clock
   readonly #logger: Logger
   #next: Question | undefined
 
-  constructor(meta: LeftBehindMeta, client: Pick<RpcClient, 'unary'>, others: () => readonly number[], clock: Clock, logger: Logger) {
+  constructor(meta: LeftBehindMeta, { client, others, standing }: OtherBrokers, clock: Clock, logger: Logger) {
     this.#meta = meta
     this.#client = client
     this.#others = others
+    this.#standing = standing
     this.#clock = clock
     this.#logger = logger
   }
@@ -128,7 +137,7 @@ export class LeftBehinds {
     if (sessions.length > 0) await this.#meta.saveCursors(sessions.map(({ uid, epoch }) => ({ uid, epoch: epoch + 1, cursors: [] })))
   }
 
-  /** Undefined when there was no answer: the node is dead, or hangs. */
+  /** Undefined when there was no answer: the node is dead, or hangs. Also for a broker that is fenced: only what its sessions have saved counts (D-529). */
   async #askNode(node: number, names: readonly string[]): Promise<ReadonlyMap<string, NodeHoldings> | undefined> {
     try {
       const answer = await this.#client.unary(
@@ -139,6 +148,7 @@ export class LeftBehinds {
       )
       const { boot, groups } = JSON.parse(answer.toString()) as ToldNode
       const life = { node, bootEpoch: boot }
+      if (this.#standing.isFenced(life)) return undefined
       return new Map(
         Object.entries(groups).map(([name, { uids, epochs, held, done, unsaved = [], lasting = [] }]) => [
           name,

@@ -125,3 +125,30 @@ suite('a node that dies before its member has a seat', { timeout: 120_000 }, () 
     assert.equal(owner.own.size, 0)
   })
 })
+
+test('D-529 a fenced broker that answers a takeover is not believed: a QoS 2 message that its stored session lists goes to nobody else', async (t) => {
+  const cluster = await ShareCluster.start(3)
+  t.after(() => cluster.stop())
+  const [owner, guest, heir] = [cluster.node(1), cluster.node(2), cluster.node(3)]
+  await owner.shares.claim(SHARED)
+  const uid = await cluster.storeMember(KEEPER, NAME)
+  const member = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), qos: 2, persistent: true })
+  member.isQuick = false
+  const group = (await guest.join(NAME, member)) as ClusterGroup
+  cluster.publish(1, 2)
+  await until(() => member.got.length === 1)
+  await group.save()
+  const inFlight = [{ position: 0, packetId: 1, order: 0, qos: 2, released: false, share: group.uid }] as const
+  await cluster.meta.service.saveCursors([{ uid, epoch: member.epoch, cursors: [{ log: LOG, next: 0, seen: 0, inFlight }] }])
+  // The message was saved and not sent yet, so the session withdraws it when the group is lost.
+  member.restore(group.number, [])
+  t.mock.method(guest.shares, 'deskGone', () => undefined)
+  cluster.kill(owner.id)
+  for (const { id } of [owner, guest]) cluster.fence(id)
+
+  const other = new TestMember(1_000, { qos: 2 })
+  await heir.join(NAME, other)
+  cluster.publish(1, 2)
+  await until(() => other.got.includes(1))
+  assert.deepEqual(other.got, [1])
+})
