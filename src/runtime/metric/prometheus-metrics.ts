@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metrics for Prometheus on prom-client, which only this file and active-resources.ts know. Counters are plain numbers that are copied at each exposition,
+// Metrics for Prometheus on prom-client, which only this folder knows. Counters are plain numbers that are copied at each exposition,
 // so that counting costs an addition; the library's own counter costs fifty times that.
 import * as prometheus from 'prom-client'
 import { assert } from '#base/assert'
@@ -7,6 +7,7 @@ import type { Counter, Histogram, LabelledValue, Metrics } from '#base/port/metr
 import { openDescriptors } from '../descriptors.ts'
 import { exposeActiveResources } from './active-resources.ts'
 import { HistogramFamily } from './bucket-histogram.ts'
+import { exposeLoopLag, LIBRARY_PERIOD_MS } from './loop-lag.ts'
 import { COSTLY_NAMES, FORMER_NAMES } from './metric-names.ts'
 
 type Labels = Readonly<Record<string, string>>
@@ -32,9 +33,10 @@ export class PrometheusMetrics implements Metrics {
 
   /** Includes the metrics of the process itself: memory, CPU, loop lag, garbage collection. */
   constructor() {
-    prometheus.collectDefaultMetrics({ register: this.#registry })
+    prometheus.collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: LIBRARY_PERIOD_MS })
     for (const name of COSTLY_NAMES) this.#registry.removeSingleMetric(name)
     exposeActiveResources(this.#registry)
+    exposeLoopLag(this.#registry)
     if (openDescriptors() === 0) return
     this.#registry.removeSingleMetric('process_open_fds')
     this.gauge('process_open_fds', 'Number of open file descriptors.', openDescriptors)

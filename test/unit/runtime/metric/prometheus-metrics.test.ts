@@ -3,12 +3,27 @@
 import assert from 'node:assert/strict'
 import { createServer } from 'node:net'
 import { describe, it } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { AssertionError } from '#base/assert'
 import { PrometheusMetrics } from '#runtime'
 
 const linesOf = (exposition: string, name: string): readonly string[] => exposition.split('\n').filter((line) => line.startsWith(name))
 
 describe('PrometheusMetrics', () => {
+  it('the lag of the loop has the names of prom-client, is 0 before it was measured, and shows that the loop stood still', async () => {
+    const metrics = new PrometheusMetrics()
+    const lags = async (): Promise<Record<string, number>> => {
+      const found = (await metrics.exposition()).matchAll(/^nodejs_eventloop_lag_(\w+)_seconds (.*)$/gm)
+      return Object.fromEntries([...found].map(([, figure, value]) => [figure, Number(value)]))
+    }
+    assert.deepEqual(await lags(), { min: 0, max: 0, mean: 0, stddev: 0, p50: 0, p90: 0, p99: 0 })
+    await sleep(150)
+    await sleep(1)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
+    await sleep(150)
+    assert.ok(((await lags())['max'] ?? 0) >= 0.25)
+  })
+
   it('counters of one name are told apart by their labels, and scraping twice does not count twice', async () => {
     const metrics = new PrometheusMetrics()
     const incoming = metrics.counter('packets_total', 'Packets.', { direction: 'in' })
