@@ -16,6 +16,8 @@ export interface CursorSource {
   readonly stored: boolean
   /** What has changed since it was last saved, as it is now. */
   unsaved(): UnsavedCursors
+  /** Asked of a source that has others before it, when these are saved. True: the cursors are written now. False: they are outdated, and taken anew. */
+  beginWrite?(cursors: readonly Cursor[]): boolean
   /** What `unsaved` told of up to this mark is committed. */
   saved(mark: number): void
   /** Somebody else has it by now, and what it has is not saved any more. */
@@ -127,7 +129,7 @@ export class CursorSaver {
       // Taken before those of the others: what is not in it, they know of.
       save = saveOf(source)
       isOutdated = (await Promise.all(source.before.map((other) => this.#saveJointly(other)))).includes(true)
-    } while (isOutdated)
+    } while (isOutdated || source.beginWrite?.(save.cursors) === false)
     if (source.stored) await this.#commit([save])
   }
 

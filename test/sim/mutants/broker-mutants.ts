@@ -250,4 +250,15 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     from: 'isOutdated = (await Promise.all(source.before.map((other) => this.#saveJointly(other)))).includes(true);',
     to: 'for (const other of source.before) this.#saveJointly(other).catch(() => {});',
   },
+  {
+    ...told,
+    story: 'answers the next one',
+    seedFirst: 10,
+    seedsMax: 40,
+    name: 'a-shared-message-is-withdrawn-that-its-session-has-saved',
+    rule: 'Q17',
+    file: 'src/protocol/mqtt/session/shared-subscriptions.js',
+    from: 'if (positions.size > 0)',
+    to: 'if (false)',
+  },
 ]

@@ -145,7 +145,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     else if (!this.consumer.liveQos0(claim.qos, log, batch, cursor.position)) return
     else {
       if (this.storesQos0) this.cursors.mark(log)
-      if (this.#takesQos0) this.#sendQos0(claim, batch, cursor)
+      if (this.#takesQos0()) this.#sendQos0(claim, batch, cursor)
       else tellQueueFull(this, batch.topics[cursor.topic] as string)
     }
   }
@@ -161,7 +161,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (this.#isExpired(batch, cursor)) return true
     const qos = Math.min(claim.qos, cursor.qos)
     if (qos === 0) {
-      if (!this.#takesQos0) return false
+      if (!this.#takesQos0()) return false
       this.#sendQos0(claim, batch, cursor)
       return true
     }
@@ -195,7 +195,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return true
   }
 
-  get #takesQos0(): boolean {
+  #takesQos0(): boolean {
     return this.link.writable && this.held.sizeBytes < HELD_BYTES_MAX
   }
 
@@ -223,7 +223,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
    * those that wait: messages of a topic keep their order, and what is in flight is sent again in the order of sending [MQTT-4.6.0-1].
    */
   #mustWait(qos: number): boolean {
-    return (qos === 2 || this.held.waiting) && this.#commits
+    return (qos === 2 || this.held.waiting) && this.#commits()
   }
 
   #hold(bytes: Buffer, qos: number, packetId: number): void {
@@ -241,13 +241,13 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   /** There is state that must be committed before packets that rest on it leave: the session's own, or that of groups it has a seat in. */
-  get #commits(): boolean {
+  #commits(): boolean {
     return this.persistent || this.shared.anyRecorded
   }
 
   /** Sends a packet once the state of the session as it is now is committed. Of a session that ends with its connection, at once. */
   sendCommitted(bytes: Buffer): void {
-    if (this.#commits) this.held.add(bytes)
+    if (this.#commits()) this.held.add(bytes)
     else this.link.sendBytes(bytes)
   }
 
@@ -388,6 +388,10 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.cursors.unsaved()
   }
 
+  beginWrite(cursors: readonly Cursor[]): boolean {
+    return this.shared.beginWrite(cursors)
+  }
+
   saved(mark: number): void {
     this.cursors.saved(mark)
   }
@@ -443,7 +447,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.shared.close()
     this.replays.close()
     try {
-      if (this.#commits) await context.saver.saveNow(this)
+      if (this.#commits()) await context.saver.saveNow(this)
       await owed
       await context.away.leave(this.#record, keepWill)
     } catch (error) {

@@ -7,9 +7,9 @@
 // UNSUBSCRIBE                                                completed with this client [MQTT-3.10.4-3]           the same, or dropped with its session
 // the client answers with an error                           discarded [MQTT-4.8.2-6]                             discarded
 import { LazySet } from '#base/collection/lazy-map'
-import type { LogId } from '#contract/client/engine-client'
+import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { InFlight, Subscription } from '#contract/record/session'
+import type { Cursor, InFlight, Subscription } from '#contract/record/session'
 import {
   type Claim,
   type DeskWatch,
@@ -49,7 +49,7 @@ export interface SharingSession extends Subscriber {
   readonly outbound: OutboundWindow
   readonly cursors: { mark(log: LogId): void }
   readonly sample: { forget(packetId: number): void }
-  readonly held: Pick<HeldPackets, 'withdraw'>
+  readonly held: Pick<HeldPackets, 'withdraw' | 'keep'>
   appetiteBytes(): number
   /** Sends a record that `group` hands out; false for want of room. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
@@ -73,6 +73,8 @@ export class SharedSubscriptions implements SharingMember {
   #started = false
   /** What was in flight is with the groups again. */
   #hasLeft = false
+  /** Since `beginWrite` was last asked. */
+  #hasWithdrawn = false
   /** Of the groups of which the session had messages of QoS 2 when its connection ended. */
   #watches: readonly DeskWatch[] | undefined
   /** Grants that have not come to a seat, nor been given up. */
@@ -224,7 +226,24 @@ export class SharedSubscriptions implements SharingMember {
       const log = outbound.finish(packetId)
       if (log !== -1) cursors.mark(log)
       sample.forget(packetId)
+      this.#hasWithdrawn = true
     }
+  }
+
+  /**
+   * The groups are saved, and these cursors of the session are to be written. Their messages of QoS 2 are the session's for good, since a later connection would send them:
+   * they are not withdrawn any more (D-527). False when the cursors may list a message that has been withdrawn already.
+   */
+  beginWrite(cursors: readonly Cursor[]): boolean {
+    const { held, outbound, persistent } = this.#session
+    const isOutdated = this.#hasWithdrawn
+    this.#hasWithdrawn = false
+    if (!persistent) return true
+    if (isOutdated) return false
+    const positions = new Map<number, Position>()
+    for (const { inFlight } of cursors) for (const { packetId, qos, position } of inFlight) if (qos === 2) positions.set(packetId, position)
+    if (positions.size > 0) held.keep((packetId) => positions.get(packetId) === outbound.position(packetId))
+    return true
   }
 
   /** This node was held up for long. What groups have handed out here leaves only if they are still handed out by whom the session knows. */

@@ -20,7 +20,7 @@ export class HeldPackets {
   readonly #clock: Clock
   readonly #session: HeldOwner
   #held: Buffer[] = []
-  /** Parallel to them: packet ids of messages, 0 for all else. */
+  /** Parallel to them: packet ids of messages that may be withdrawn, 0 for all else. */
   #packetIds: number[] = []
   /** The same of those whose state is being committed. */
   #leaving: (Buffer | undefined)[] = []
@@ -80,6 +80,13 @@ export class HeldPackets {
     this.#held = this.#held.filter((_, at) => isKept[at])
     this.#packetIds = this.#packetIds.filter((_, at) => isKept[at])
     return withdrawn
+  }
+
+  /** Messages among them that can't be withdrawn from now on. */
+  keep(isConcerned: (packetId: number) => boolean): void {
+    const unlessKept = (packetId: number): number => (packetId !== 0 && isConcerned(packetId) ? 0 : packetId)
+    this.#leavingIds = this.#leavingIds.map(unlessKept)
+    this.#packetIds = this.#packetIds.map(unlessKept)
   }
 
   /** Nothing leaves any more. */

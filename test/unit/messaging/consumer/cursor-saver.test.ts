@@ -228,3 +228,17 @@ test('a save outlasts an outage of the metadata, and gives up when there is no l
   await refuseFor(10)
   assert.equal(hasFailed, true)
 })
+
+test('cursors that their session calls outdated once its groups are saved are taken anew', async () => {
+  const { saver, writes } = createSaver()
+  const asked: (number | undefined)[] = []
+  const session = Object.assign(new Source(1, [new Source(9)]), {
+    beginWrite: (cursors: readonly Cursor[]): boolean => asked.push(cursors[0]?.next) > 1,
+  })
+  const saved = saver.saveNow(session)
+  await settled()
+  session.next = 5
+  assert.deepEqual([await commitNext(writes), await commitNext(writes), await commitNext(writes)], ['9@0', '9@0', '1@5'])
+  await saved
+  assert.deepEqual(asked, [0, 5])
+})

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a shared group makes of a node that tells of a connection which has been taken over since.
+// What a shared group makes of nodes that fail at a bad moment: no message of QoS 2 may come twice.
+import { must } from '#base/assert'
+import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import type { BrokerStory } from './story.ts'
 
@@ -34,6 +36,38 @@ export const SHARE_STORIES: readonly BrokerStory[] = [
       await moveTo(next)
       await stage.runFor(awayMs)
       stage.cluster.peers.heal()
+      await stage.runFor(3_000)
+    },
+  },
+  {
+    name: 'a broker loses a shared group while its member is being saved, answers the next one, and dies',
+    settings: ['engine.default_model=shared', 'engine.stripes=1', 'engine.default_storage=segment'],
+    play: async (stage) => {
+      const { random, cluster } = stage
+      const [meta, owner, third] = cluster.nodes() as [BrokerNode, BrokerNode, BrokerNode]
+      const log = must(meta.program?.engine.logOf('segment', TOPICS[0]), 'stripes are there from the start')
+      for (const id of [GROUP.metadata, GROUP.offset, GROUP.data, GROUP.log + log]) await stage.world.runUntil(cluster.transfer(id, meta))
+      const group = stage.group('t/#', 'keeper')
+      const subscriptions = [{ filter: group.name, qos: 2 }] as const
+      const quick = { group, acknowledgeDelayMs: 0, receiveMaximum: 1000 }
+      // The broker of the first member hands the group out.
+      stage.player('first', { subscriptions }, { ...quick, at: () => owner.id })
+      await stage.ready()
+      stage.player('keeper', { subscriptions }, { ...quick, at: () => meta.id })
+      stage.player('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => meta.id, window: 100 })
+      await stage.ready()
+      await stage.act(() => cluster.peers.slow(meta.id, owner.id, 200))
+      await stage.runFor(1_000 + random.fraction() * 500)
+      // What the owner saves is stored, and it does not hear of that. The takeover is slow, so that the owner may be back in time to answer.
+      await stage.act(() => {
+        for (const node of [meta, third]) stage.cut(node, owner)
+        cluster.peers.slow(third.id, meta.id, 400)
+      })
+      await stage.runFor(6_700 + random.fraction() * 600)
+      stage.rejoin(owner)
+      await stage.runFor(800 + random.fraction() * 400)
+      await stage.act(() => owner.kill())
+      cluster.peers.heal()
       await stage.runFor(3_000)
     },
   },

@@ -12,6 +12,7 @@ for (const story of BROKER_STORIES)
 
 const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = [
   [60_002, 'members of a shared group and its nodes die', 'the end of a stream is noticed when the node has joined anew'],
+  [10, 'a broker loses a shared group while its member is being saved, answers the next one, and dies', 'what is saved is not withdrawn'],
   [60_057, 'members of a shared group and its nodes die', 'a node that hung saves late what others have been given'],
   [
     1,

@@ -68,6 +68,23 @@ test('messages that are withdrawn do not leave, whether or not their commit has 
   assert.deepEqual(sent, ['release', 'b', 'd'])
 })
 
+test('messages that are kept are not withdrawn any more, and leave in their order', async () => {
+  const { packets, sent, turn, commit } = bench()
+  packets.add(Buffer.from('a'), 1)
+  packets.add(Buffer.from('b'), 2)
+  await turn()
+  packets.add(Buffer.from('c'), 3)
+  packets.add(Buffer.from('d'), 4)
+  packets.keep((packetId) => packetId % 2 === 1)
+  assert.deepEqual(
+    packets.withdraw(() => true),
+    [2, 4],
+  )
+  await commit(1)
+  await commit(1)
+  assert.deepEqual(sent, ['a', 'c'])
+})
+
 test('a node that was held up confirms first that the messages are still its to send', async () => {
   const { packets, sent, confirmed, turn, commit } = bench(() => packets.withdraw(() => true))
   packets.add(Buffer.from('a'), 1)
