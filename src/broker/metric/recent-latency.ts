@@ -27,7 +27,7 @@ export class RecentLatency {
   }
 
   observe(delayMs: number, count = 1): void {
-    const number = this.#now
+    const number = this.#now()
     const slice = this.#slices[number % SLICES] as { number: number; readonly counts: Float64Array }
     if (slice.number !== number) {
       slice.number = number
@@ -38,11 +38,11 @@ export class RecentLatency {
   }
 
   counts(): DelayCounts {
-    const now = this.#now
+    const now = this.#now()
     return sumOf(this.#slices.filter(({ number }) => number > now - SLICES).map(({ counts }) => [...counts]))
   }
 
-  get #now(): number {
+  #now(): number {
     return Math.floor(this.#clock.monotonic() / SLICE_MS)
   }
 }

@@ -309,11 +309,11 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Entries from here on are read, so the Raft log keeps them. */
   get neededFrom(): number {
-    return this.entries === undefined || this.#isPassing ? Number.POSITIVE_INFINITY : this.#neededFrom
+    return this.entries === undefined || this.#isPassing() ? Number.POSITIVE_INFINITY : this.#neededFrom
   }
 
   /** Records that come are not kept. */
-  get #isPassing(): boolean {
+  #isPassing(): boolean {
     return this.holdings.own?.holding === 'newest'
   }
 
@@ -383,7 +383,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     if (this.stored !== undefined) {
       const topics = this.#touch(this.stored.dictionary, batch, end - 1)
       this.tail.append(batch, base, end)
-      this.stored.writer.enqueue({ index, end, batch, topics, operations, writer: number?.node, isPassing: this.#isPassing })
+      this.stored.writer.enqueue({ index, end, batch, topics, operations, writer: number?.node, isPassing: this.#isPassing() })
     } else if (this.isPartial || batch.qosMax > 0) this.tail.append(batch, base, end)
     else this.tail.skip(end)
     this.#metrics.appendedRecords.add(batch.recordCount)

@@ -28,7 +28,7 @@ export class Membership {
   }
 
   get conf(): ConfState {
-    return this.#last.conf
+    return this.#last().conf
   }
 
   get voters(): VoterSets {
@@ -72,7 +72,7 @@ export class Membership {
 
   /** Puts a committed change into effect. One that a snapshot has overtaken already is. */
   apply(entry: Entry): void {
-    if (entry.index <= this.#last.index) return
+    if (entry.index <= this.#last().index) return
     assert(this.#unapplied.shift() === entry.index, 'changes of the membership are applied in order, none twice and none left out')
     this.#extend(entry)
     this.#voters = voterSetsOf(this.conf)
@@ -99,7 +99,7 @@ export class Membership {
     if (first > 0) this.#history = this.#history.slice(first)
   }
 
-  get #last(): ConfSince {
+  #last(): ConfSince {
     return must(this.#history.at(-1), 'there is always a configuration')
   }
 

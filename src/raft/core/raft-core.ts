@@ -319,7 +319,7 @@ export class RaftCore {
 
   /** Whether `ready` has something to give. */
   hasReady(): boolean {
-    return this.#inFlight === undefined && (this.#hasUnwritten || this.#outbox.hasAfterPersist)
+    return this.#inFlight === undefined && (this.#hasUnwritten() || this.#outbox.hasAfterPersist)
   }
 
   /** Whether `entriesAhead` has any. */
@@ -338,7 +338,7 @@ export class RaftCore {
   ready(): Ready {
     assert(this.#inFlight === undefined, 'a ready is advanced before the next is taken')
     const log = this.#log
-    const isBehind = this.#isBehind
+    const isBehind = this.#isBehind()
     const entries = log.handOut()
     const { lastIndex, lastTerm } = log
     // The leader counts itself only once its own write is durable (R6).
@@ -404,12 +404,12 @@ export class RaftCore {
     return { index, term, conf: this.#membership.confAt(index) }
   }
 
-  get #isBehind(): boolean {
+  #isBehind(): boolean {
     return this.#persisted.isBehind(this.term, this.#election.vote, this.#log.start)
   }
 
-  get #hasUnwritten(): boolean {
-    return this.#log.hasUnhanded || this.#isBehind
+  #hasUnwritten(): boolean {
+    return this.#log.hasUnhanded || this.#isBehind()
   }
 
   /** A candidate that has less than it had acknowledged when this replica led: it gets no vote (R46). */
@@ -434,7 +434,7 @@ export class RaftCore {
   }
 
   #answer(message: Message): void {
-    const isDurable = this.#inFlight === undefined && !this.#hasUnwritten && !this.#outbox.hasAfterPersist
+    const isDurable = this.#inFlight === undefined && !this.#hasUnwritten() && !this.#outbox.hasAfterPersist
     if (isDurable) this.#outbox.send(message)
     else this.#outbox.sendAfterPersist(message)
   }

@@ -64,7 +64,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#applier = new Applier(machine, store, {
       id,
       bytesMax: options.applyBytesMax,
-      next: () => this.#restored.nextCommitted(options.applyBytesMax),
+      next: () => this.#restored().nextCommitted(options.applyBytesMax),
       appliedIndex: () => this.applied,
       applied: (entries, replies) => this.#applied(entries, replies),
       settled: () => this.#conditions.look(),
@@ -157,7 +157,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   tick(): void {
-    const core = this.#restored
+    const core = this.#restored()
     core.tick()
     this.#peers?.tick()
     if (core.role === 'leader') {
@@ -193,7 +193,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   /** Gives everything that may leave now to the link. */
   emit(): void {
-    const core = this.#restored
+    const core = this.#restored()
     const peers = must(this.#peers, 'only a group with peers has output')
     if (!core.hasOutput()) return
     const { messages, loads, snapshotsTo } = core.takeOutput()
@@ -203,7 +203,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   collect(): Ready | undefined {
-    const core = this.#restored
+    const core = this.#restored()
     if (this.pause.isOn) return undefined
     if (this.#installation?.isUnderWay === true) {
       this.#inFlight = this.#installation.take()
@@ -217,11 +217,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   entriesAhead(): readonly Entry[] {
-    return this.pause.isOn ? [] : this.#restored.entriesAhead()
+    return this.pause.isOn ? [] : this.#restored().entriesAhead()
   }
 
   written(): void {
-    const core = this.#restored
+    const core = this.#restored()
     const ready = must(this.#inFlight, 'only what was collected is written')
     this.#inFlight = undefined
     if (ready.start !== undefined) this.#durableStart = ready.start.index
@@ -243,7 +243,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   /** Resolves when requests can be served: this replica leads, or has caught up with one that does. Rejects with stopping once it refuses. */
   async serving(): Promise<void> {
-    const core = this.#restored
+    const core = this.#restored()
     const isKnown = (): boolean => this.leads || this.#requests.wayToLeader(core) !== undefined
     for (;;) {
       await this.#conditions.until(() => isKnown() || this.#requests.isClosed)
@@ -253,7 +253,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   async compact(): Promise<void> {
-    const core = this.#restored
+    const core = this.#restored()
     const covered = await this.#machine.persist()
     // A state machine that is applying may cover more than it has said.
     const index = Math.min(covered, core.applied, (this.#machine.neededFrom ?? Number.POSITIVE_INFINITY) - 1)
@@ -275,7 +275,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   /** Stands for election as soon as it may, without waiting for a leader to be missed. */
   async stand(): Promise<void> {
-    const core = this.#restored
+    const core = this.#restored()
     await this.#conditions.until(() => core.applied >= core.commit || this.#requests.isClosed)
     core.campaign()
     this.#touch(core)
@@ -285,18 +285,19 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   async abandon(): Promise<void> {
     this.refuse()
     this.#requests.abandon()
-    await this.#conditions.until(() => this.#inFlight === undefined && !this.#restored.hasReady() && this.#installation?.isBusy !== true)
+    await this.#conditions.until(() => this.#inFlight === undefined && !this.#restored().hasReady() && this.#installation?.isBusy !== true)
     await this.quiet()
   }
 
   /** Lets another voter lead, if this replica does and it is done within so many ticks. */
   async handOver(ticksMax: number): Promise<void> {
-    if (this.#peers !== undefined) await handOver(this.#restored, this.#options.node, this.#peers, ticksMax, this.#conditions, this.#moved)
+    if (this.#peers !== undefined)
+      await handOver(this.#restored(), this.#options.node, this.#peers, ticksMax, this.#conditions, this.#moved)
   }
 
   /** Resolves when everything accepted is durable, applied and answered; with other replicas, also when it was not within so many ticks. */
   settled(ticksMax: number): Promise<void> {
-    const core = this.#restored
+    const core = this.#restored()
     const peers = this.#peers
     const end = (peers?.now ?? 0) + ticksMax
     const isOver = (): boolean => peers !== undefined && peers.now >= end
@@ -315,30 +316,30 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   offer(to: NodeId, index: LogIndex): SnapshotOffer | undefined {
-    const core = this.#restored
+    const core = this.#restored()
     const start = core.startAt(index)
     if (core.role !== 'leader' || start === undefined) return undefined
     return { kind: 'snapshotOffer', from: this.#options.node, to, term: core.term, start, formatVersion: 0 }
   }
 
   snapshotDone(to: NodeId, index: LogIndex | undefined): void {
-    const core = this.#restored
+    const core = this.#restored()
     core.snapshotDone(to, index)
     this.#touch(core)
   }
 
   wouldInstall({ start }: SnapshotOffer): boolean {
-    return this.#restored.wouldInstall(start.index, start.term)
+    return this.#restored().wouldInstall(start.index, start.term)
   }
 
   async offered(offer: SnapshotOffer): Promise<void> {
-    const core = this.#restored
+    const core = this.#restored()
     this.#orCrash(() => core.step(offer))
     this.#touch(core)
     await this.#conditions.until(() => !core.isInstalling && this.#installation?.isBusy !== true)
   }
 
-  get #restored(): RaftCore {
+  #restored(): RaftCore {
     return must(this.#core, 'a group is driven only after it was restored')
   }
 
@@ -375,7 +376,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   #applied(entries: readonly Entry[], replies: readonly unknown[]): void {
-    const core = this.#restored
+    const core = this.#restored()
     for (const entry of entries) if (entry.kind === 'conf') core.applyConf(entry)
     core.appliedTo(must(entries.at(-1), 'a page has at least one entry').index)
     this.#requests.settleProposals(entries, replies)

@@ -86,7 +86,7 @@ export class WritePipeline {
   schedule(group: WritingGroup): void {
     this.#dirty.add(group)
     this.#wake()
-    if (this.#isAheadDue || !this.#isWritingBulk) return
+    if (this.#isAheadDue || !this.#isWritingBulk()) return
     this.#isAheadDue = true
     this.#clock.endOfTurn(this.#writeAhead)
   }
@@ -120,14 +120,14 @@ export class WritePipeline {
     })
   }
 
-  get #isWritingBulk(): boolean {
+  #isWritingBulk(): boolean {
     return this.#state === 'writing' && this.#writingBytes >= this.#options.aheadBytesMin && this.#stopped === undefined
   }
 
   /** Copying megabytes into a file takes about as long as syncing them, and the disk would be idle meanwhile (D-236). */
   readonly #writeAhead = (): void => {
     this.#isAheadDue = false
-    if (!this.#isWritingBulk) return
+    if (!this.#isWritingBulk()) return
     const batch: GroupWrite[] = []
     let bytes = 0
     for (const group of this.#dirty) {

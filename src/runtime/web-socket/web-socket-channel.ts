@@ -92,11 +92,11 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   onData(chunk: Buffer): void {
     this.#hasTold = false
     this.#frames.push(chunk)
-    if (!this.#hasTold && !this.#isClosing) this.#owner.onPart?.(chunk.length)
+    if (!this.#hasTold && !this.#isClosing) this.#owner().onPart?.(chunk.length)
   }
 
   onDrain(): void {
-    this.#owner.onDrain()
+    this.#owner().onDrain()
   }
 
   /** Without a close frame: nothing can be said to a peer that has closed its side of the socket. */
@@ -105,14 +105,14 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   }
 
   onClose(error: Error | undefined): void {
-    this.#owner.onClose(this.#violation ?? error)
+    this.#owner().onClose(this.#violation ?? error)
   }
 
   // ---- frames
 
   onPayload(bytes: Buffer): void {
     this.#hasTold = true
-    if (!this.#isClosing) this.#owner.onData(bytes)
+    if (!this.#isClosing) this.#owner().onData(bytes)
   }
 
   onPing(payload: Buffer): void {
@@ -129,7 +129,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     this.#close(closePayload(code), CLOSE_MS_MAX)
   }
 
-  get #owner(): ChannelHandler {
+  #owner(): ChannelHandler {
     return must(this.#handler, 'events come after accept has returned')
   }
 

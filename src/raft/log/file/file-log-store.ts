@@ -122,7 +122,7 @@ export class FileLogStore implements LogStore {
       this.#cleanEndStands = clean !== undefined
       this.#marked = recovered.marked
       if (this.#segments.length === 0) await this.#createSegment(0)
-      this.#durable = this.#active.end
+      this.#durable = this.#active().end
       this.#armIdleTimer()
       return await this.#withConfEntries(recovered.groups)
     })
@@ -239,15 +239,15 @@ export class FileLogStore implements LogStore {
       end = segment.end
     }
     const freedBytes = must(this.#segments[0], 'there is a file').base
-    return { bytes: this.#bytes, freedBytes, holders: end === undefined ? [] : this.#table.holders(end) }
+    return { bytes: this.#bytes(), freedBytes, holders: end === undefined ? [] : this.#table.holders(end) }
   }
 
   usage(): LogUsage {
     const { hits: pageHits, misses: pageMisses } = this.#pages
-    return { files: this.#segments.length, bytes: this.#bytes, memoryBytes: this.#table.memoryBytes, pageHits, pageMisses }
+    return { files: this.#segments.length, bytes: this.#bytes(), memoryBytes: this.#table.memoryBytes, pageHits, pageMisses }
   }
 
-  get #bytes(): number {
+  #bytes(): number {
     let bytes = 0
     for (const { size, indexSize } of this.#segments) bytes += size + indexSize
     return bytes
@@ -276,7 +276,7 @@ export class FileLogStore implements LogStore {
 
   beginFile(): Promise<void> {
     return this.#alone(async () => {
-      if (this.#active.size > this.#active.openingEnd) await this.#roll()
+      if (this.#active().size > this.#active().openingEnd) await this.#roll()
     })
   }
 
@@ -335,7 +335,7 @@ export class FileLogStore implements LogStore {
       this.#idleTimer?.cancel()
       if (!this.#cleanEndStands) {
         await this.#sync()
-        await this.#cleanEnd.write({ position: this.#active.end, chain: this.#chain })
+        await this.#cleanEnd.write({ position: this.#active().end, chain: this.#chain })
       }
       for (const segment of this.#segments) await segment.retire()
     })
@@ -354,19 +354,19 @@ export class FileLogStore implements LogStore {
     return complete
   }
 
-  get #active(): Segment {
+  #active(): Segment {
     return must(this.#segments[this.#segments.length - 1], 'an open log has a segment')
   }
 
   /** The oldest segment that some group needs, or the active one. */
   #firstNeeded(): Segment {
     const oldest = this.#table.oldest()
-    return oldest < this.#active.base ? segmentAt(this.#segments, oldest) : this.#active
+    return oldest < this.#active().base ? segmentAt(this.#segments, oldest) : this.#active()
   }
 
   /** The opening frame does not count, so that neither many groups nor a huge batch make files that hold nothing else. */
   #isFullFor(frame: EncodedFrame): boolean {
-    const { size, openingEnd } = this.#active
+    const { size, openingEnd } = this.#active()
     return size > openingEnd && size - openingEnd + frame.length > this.#segmentBytes
   }
 
@@ -374,7 +374,7 @@ export class FileLogStore implements LogStore {
   async #roll(): Promise<void> {
     await this.#removeCleanEnd()
     await this.#sync()
-    const closed = this.#active
+    const closed = this.#active()
     const chain = this.#chain
     const index = await this.#table.encodeIndex(closed, chain, () => new Promise((resolve) => this.#clock.endOfTurn(resolve)))
     await this.#createSegment(closed.end)
@@ -401,7 +401,7 @@ export class FileLogStore implements LogStore {
 
   async #append(frame: EncodedFrame): Promise<void> {
     await this.#removeCleanEnd()
-    const segment = this.#active
+    const segment = this.#active()
     const chain = sealFrame(frame, { position: segment.end, durable: this.#durable, previous: this.#chain })
     await segment.file.write(segment.size, frame.buffers)
     segment.size += frame.length
@@ -415,7 +415,7 @@ export class FileLogStore implements LogStore {
   }
 
   async #sync(): Promise<void> {
-    const { file, end } = this.#active
+    const { file, end } = this.#active()
     if (this.#durable === end) return
     await file.sync()
     this.#durable = end
