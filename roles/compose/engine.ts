@@ -95,7 +95,7 @@ export function composeEngine(
   for (const { id, storage, machine } of engine.machines()) {
     // What is only in memory belongs to the node that took it.
     if (storage === 'memory') {
-      const proposer = new MemoryProposer(machine, ports.crash)
+      const proposer = new MemoryProposer(machine, ports.crash, ports.clock.lone)
       engine.connect(id, proposer)
       proposer.lead()
       continue

@@ -79,7 +79,7 @@ export class IndependentGroups implements LogGroups {
 
   open(log: number, storage: StorageType, machine: StateMachine, shared?: SharedGroup): OpenedGroup {
     if (storage === 'memory') {
-      const proposer = new MemoryProposer(machine, this.#crash)
+      const proposer = new MemoryProposer(machine, this.#crash, this.#clock.lone)
       return { proposer, leading: machine.open().then(() => proposer.lead()) }
     }
     const id = this.#options.firstGroup + log

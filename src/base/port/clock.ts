@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time. The only source of it: every layer above the ports runs unchanged under the simulator's clock.
+import type { LoneInput } from '../pace/lone-input.ts'
 
 export interface Timer {
   /** Forgets the callback. Harmless when it has fired. */
@@ -17,4 +18,6 @@ export interface Clock {
   endOfJob(fire: () => void): void
   /** Fires when all input that is ready now has been delivered: the end of the loop turn, where batches are closed. */
   endOfTurn(fire: () => void): void
+  /** The way past these two ends for input that comes alone. Without it, all input waits for them. */
+  readonly lone?: LoneInput | undefined
 }

@@ -47,8 +47,8 @@ export class FlushQueue {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    if (this.#late.length === 0) this.#clock.endOfJob(this.#writeAll)
-    else this.#clock.endOfTurn(this.#writeAll)
+    if (this.#late.length > 0) this.#clock.endOfTurn(this.#writeAll)
+    else if (this.#clock.lone?.takes(this.#writeAll) !== true) this.#clock.endOfJob(this.#writeAll)
   }
 
   readonly #writeAll = (): void => {

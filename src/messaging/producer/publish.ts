@@ -194,7 +194,8 @@ export class Publisher {
     this.#open.push(lane)
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#clock.endOfTurn(this.#endOfTurn)
+    // A stored log waits for the end of the turn in any case: those who miss its sync would have to wait for two.
+    if (!lane.isInMemory || this.#clock.lone?.takes(this.#endOfTurn) !== true) this.#clock.endOfTurn(this.#endOfTurn)
   }
 
   readonly #endOfTurn = (): void => {

@@ -13,11 +13,13 @@ interface Agreement {
 }
 
 export class ClusterClock implements Clock {
+  readonly lone: Clock['lone']
   readonly #machine: Clock
   #agreement: Agreement | undefined
 
   constructor(machine: Clock) {
     this.#machine = machine
+    this.lone = machine.lone
   }
 
   /** The time of day of the machine, right or wrong. */

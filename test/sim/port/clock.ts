@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Clock port of one incarnation, on virtual time.
 import { must } from '#base/assert'
+import { LoneInput } from '#base/pace/lone-input'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Life } from '../world/life.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -17,12 +18,15 @@ export interface ClockOptions {
 }
 
 export class SimClock implements Clock {
+  /** The loop has slept whenever time has passed outside of a turn. */
+  readonly lone = new LoneInput(() => this.#sleptMs())
   readonly #world: World
   readonly #life: Life
   readonly #random: SimRandom
   readonly #options: ClockOptions
   readonly #turnEnd: (() => void)[] = []
   #ending = false
+  #wokeMs = 0
 
   constructor(world: World, life: Life, random: SimRandom, options: ClockOptions) {
     this.#world = world
@@ -56,6 +60,11 @@ export class SimClock implements Clock {
   endOfTurn(fire: () => void): void {
     this.#turnEnd.push(fire)
     if (this.#turnEnd.length === 1 && !this.#ending) this.#scheduleEnd()
+  }
+
+  #sleptMs(): number {
+    if (this.#turnEnd.length === 0) this.#wokeMs = this.#world.nowMs
+    return this.#wokeMs
   }
 
   #scheduleEnd(): void {

@@ -32,6 +32,7 @@ const CLIENT_BYTES = 16 * 1024
 /** Why a CONNECT is not accepted; REASON.success when nothing speaks against it. */
 export function refuseConnect(context: BrokerContext, address: string, packet: ConnectPacket): number {
   const { config } = context
+  if (!context.flapping.receive(address, packet.clientId, packet.userName)) return refuseFlapping(context, address, packet)
   if (context.membership?.takesClients === false) return REASON.serverUnavailable
   if (context.diskAlarm.full.refuses()) return REASON.serverUnavailable
   if (!context.heapRoom.take(CLIENT_BYTES)) return refuseForHeap(context, address, packet)
@@ -56,7 +57,7 @@ function refuseForHeap({ metrics, refusals }: BrokerContext, address: string, { 
 }
 
 /** The client, or its address, has connected too often. */
-export function refuseFlapping({ metrics, refusals }: BrokerContext, address: string, { clientId, userName }: ConnectPacket): number {
+function refuseFlapping({ metrics, refusals }: BrokerContext, address: string, { clientId, userName }: ConnectPacket): number {
   metrics.limits.flapping.add(1)
   const what = 'a client is refused: it, or its address, has connected too often (security.flapping)'
   refusals.refused({ clientId: clientId === '' ? undefined : clientId, address }, what, { user: userName })

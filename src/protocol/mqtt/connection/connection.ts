@@ -20,7 +20,7 @@ import {
   type UnsubscribePacket,
 } from '../codec/index.ts'
 import { type Admission, Authentication, type Dialogue, type ServerProof } from '../connect/authenticate.ts'
-import { type Accepted, clientIdOf, openSession, refuseConnect, refuseFlapping, refuseKnown } from '../connect/connect.ts'
+import { type Accepted, clientIdOf, openSession, refuseConnect, refuseKnown } from '../connect/connect.ts'
 import { admitsToSession, refusedSession } from '../connect/session-claim.ts'
 import type { BrokerContext } from '../context.ts'
 import { handleAcknowledgement } from '../publish/acknowledge.ts'
@@ -98,13 +98,16 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   onData(chunk: Buffer): void {
     if (this.#ended) return
-    this.#context.metrics.bytesReceived.add(chunk.length)
+    const { metrics, clock } = this.#context
+    const isLone = clock.lone?.begin(chunk.length)
+    metrics.bytesReceived.add(chunk.length)
     const heard = this.#reader.packetCount
     this.#hold?.expect(chunk.length)
     this.#reader.push(chunk)
     this.#liveness.heard(chunk.length, this.#reader.packetCount > heard)
     if (this.#session !== undefined && !this.#ended) this.#intake.review(chunk.length)
     else if (this.#reader.keptBytes > AHEAD_BYTES_MAX) this.#channel.pause()
+    if (isLone) clock.lone?.end()
   }
 
   onPart(bytes: number): void {
@@ -176,10 +179,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   onConnect(packet: ConnectPacket): void {
     this.#clientId = packet.clientId || undefined
-    const isServed = this.#context.flapping.receive(hostOf(this.#channel.remote), packet.clientId, packet.userName)
-    const refusal = isServed
-      ? refuseConnect(this.#context, hostOf(this.#channel.remote), packet)
-      : refuseFlapping(this.#context, hostOf(this.#channel.remote), packet)
+    const refusal = refuseConnect(this.#context, hostOf(this.#channel.remote), packet)
     this.#out.setDialect(packet.version, packet.maximumPacketSize, packet.requestProblemInformation)
     this.#out.setAliasMaximum(packet.topicAliasMaximum)
     if (refusal !== REASON.success) {

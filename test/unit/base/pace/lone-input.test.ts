@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { LoneInput } from '#base/pace/lone-input'
+import { NodeClock } from '#runtime'
+
+/** Whether a chunk of that size counts as lone now. */
+function isLone(lone: LoneInput, bytes = 100): boolean {
+  const isBegun = lone.begin(bytes)
+  if (isBegun) lone.end()
+  return isBegun
+}
+
+test('steps run at the end of a lone chunk in their order, with those that they add, and once', () => {
+  let sleptMs = 0
+  const lone = new LoneInput(() => ++sleptMs)
+  const ran: string[] = []
+  assert.ok(lone.begin(100))
+  assert.ok(lone.takes(() => lone.takes(() => ran.push('added'))))
+  lone.takes(() => ran.push('second'))
+  assert.equal(ran.length, 0)
+  lone.end()
+  assert.ok(isLone(lone))
+  assert.deepEqual(ran, ['second', 'added'])
+})
+
+test('only the first small chunk after a sleep is lone, and no step is taken beside one', () => {
+  let sleptMs = 0
+  const lone = new LoneInput(() => sleptMs)
+  assert.deepEqual([isLone(lone), isLone(lone)], [true, false])
+  sleptMs++
+  assert.deepEqual([isLone(lone, 64 * 1024), lone.takes(assert.fail), isLone(lone)], [false, false, true])
+})
+
+test('a chunk that comes while a lone one is handled does not end it', () => {
+  let sleptMs = 0
+  const lone = new LoneInput(() => ++sleptMs)
+  lone.begin(100)
+  assert.deepEqual([isLone(lone), lone.takes(() => {})], [false, true])
+})
+
+test('the clock of Node.js knows that its loop has slept', async () => {
+  const { lone } = new NodeClock()
+  assert.deepEqual([isLone(lone), isLone(lone)], [true, false])
+  // On a busy machine a timer may be due before the loop has gone to sleep.
+  let tries = 0
+  do await sleep(20)
+  while (!isLone(lone) && ++tries < 100)
+  assert.ok(tries < 100)
+})
