@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets a message that comes alone take its way in one go. The steps of that way each wait for the end of a job or of a turn, so that other messages can join them. For the first
-// small chunk after the loop has slept, that waiting costs more than it saves (D-159). The steps and their order stay the same.
+// Lets a message that comes alone take its way in one go. The steps of that way each wait for the end of a job or of a turn, so that other messages can join them. While the loop
+// sleeps between one small chunk and the next, that waiting costs more than it saves (D-159). The steps and their order stay the same.
 
 /** A larger chunk is a part of a stream, or costs more than the waiting. */
 const BYTES_MAX = 2048
@@ -8,6 +8,8 @@ const BYTES_MAX = 2048
 export class LoneInput {
   readonly #sleptMs: () => number
   #sleptBeforeMs = -1
+  /** The last chunk was small, and the first after a sleep. Else messages come in bursts, and the next chunk is likely to begin one. */
+  #wasFirst = true
   #isOpen = false
   /** The first `#count` of them wait. */
   readonly #steps: ((() => void) | undefined)[] = []
@@ -20,9 +22,11 @@ export class LoneInput {
 
   /** A chunk is about to be handled. True when it counts as lone: then `end` must follow. */
   begin(bytes: number): boolean {
-    if (bytes > BYTES_MAX || this.#isOpen) return false
-    const sleptMs = this.#sleptMs()
-    this.#isOpen = sleptMs !== this.#sleptBeforeMs
+    if (this.#isOpen) return false
+    const sleptMs = bytes > BYTES_MAX ? this.#sleptBeforeMs : this.#sleptMs()
+    const isFirst = sleptMs !== this.#sleptBeforeMs
+    this.#isOpen = isFirst && this.#wasFirst
+    this.#wasFirst = isFirst
     this.#sleptBeforeMs = sleptMs
     return this.#isOpen
   }

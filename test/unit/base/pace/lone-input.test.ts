@@ -25,12 +25,15 @@ test('steps run at the end of a lone chunk in their order, with those that they 
   assert.deepEqual(ran, ['second', 'added'])
 })
 
-test('only the first small chunk after a sleep is lone, and no step is taken beside one', () => {
+test('a small chunk is lone when the loop has slept before it and before the last one, and no step is taken beside one', () => {
   let sleptMs = 0
   const lone = new LoneInput(() => sleptMs)
-  assert.deepEqual([isLone(lone), isLone(lone)], [true, false])
-  sleptMs++
-  assert.deepEqual([isLone(lone, 64 * 1024), lone.takes(assert.fail), isLone(lone)], [false, false, true])
+  const afterSleep = (bytes?: number): boolean => {
+    sleptMs++
+    return isLone(lone, bytes)
+  }
+  assert.deepEqual([afterSleep(), afterSleep(), isLone(lone), afterSleep(), afterSleep()], [true, true, false, false, true])
+  assert.deepEqual([afterSleep(64 * 1024), lone.takes(assert.fail), afterSleep(), afterSleep()], [false, false, false, true])
 })
 
 test('a chunk that comes while a lone one is handled does not end it', () => {
