@@ -5,8 +5,8 @@
 //
 // Version 1 ended after the index. A state that was begun with it has no hash of its changes, and never gets one.
 import { must } from '#base/assert'
-import { FieldReader } from './field-reader.ts'
-import { FieldWriter } from './field-writer.ts'
+import { FieldReader } from './field/field-reader.ts'
+import { FieldWriter } from './field/field-writer.ts'
 
 const VERSION_UNHASHED = 1
 const VERSION = 2

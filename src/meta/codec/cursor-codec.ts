@@ -2,8 +2,8 @@
 // The stored forms of cursors, and of who may write them.
 import { readUint64 } from '#base/binary/bytes'
 import type { Cursor, InFlight, ReplayPlace } from '#contract/record/session'
-import { FieldReader } from './field-reader.ts'
-import { FieldWriter } from './field-writer.ts'
+import { FieldReader } from './field/field-reader.ts'
+import { FieldWriter } from './field/field-writer.ts'
 
 const CURSOR_VERSION = 1
 /** The same, and behind each message in flight with the flag SHARED, the group that handed it out. Written only when there is one. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The stored forms of a delayed message: a head, which is all that a start and a list read, and a body with the payload.
 import type { DelayedHead, DelayedKey, DelayedMessage } from '#contract/client/delayed-client'
-import { FieldReader } from './field-reader.ts'
-import { FieldWriter } from './field-writer.ts'
+import { FieldReader } from './field/field-reader.ts'
+import { FieldWriter } from './field/field-writer.ts'
 import { readAuthor, writeAuthor } from './session-codec.ts'
 
 const HEAD_VERSION = 1

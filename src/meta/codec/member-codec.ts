@@ -2,8 +2,8 @@
 // The stored form of a member of the cluster: where it is reached.
 //
 //   member := 1-u8 address-text
-import { FieldReader } from './field-reader.ts'
-import { FieldWriter } from './field-writer.ts'
+import { FieldReader } from './field/field-reader.ts'
+import { FieldWriter } from './field/field-writer.ts'
 
 const VERSION = 1
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The stored forms of a retained message: a head of fixed size, which is all that filtering and ordering read, and a body with the payload.
 import type { RetainedValue, RetainedWrite } from '#contract/client/meta-client'
-import { FieldReader } from './field-reader.ts'
-import { FieldWriter } from './field-writer.ts'
+import { FieldReader } from './field/field-reader.ts'
+import { FieldWriter } from './field/field-writer.ts'
 
 const HEAD_VERSION = 2
 const BODY_VERSION = 1

@@ -10,8 +10,8 @@ import type {
   Will,
   WillAuthor,
 } from '#contract/record/session'
-import { FieldReader } from './field-reader.ts'
-import { FieldWriter } from './field-writer.ts'
+import { FieldReader } from './field/field-reader.ts'
+import { FieldWriter } from './field/field-writer.ts'
 
 /** Written when it is enough: replicas of earlier programs write the same. */
 const SESSION_VERSION = 1

@@ -2,8 +2,8 @@
 // Commands on the retained view, with their bytes and their replies.
 import { assert } from '#base/assert'
 import type { RetainedWrite } from '#contract/client/meta-client'
-import { FieldReader } from '../codec/field-reader.ts'
-import { FieldWriter } from '../codec/field-writer.ts'
+import { FieldReader } from '../codec/field/field-reader.ts'
+import { FieldWriter } from '../codec/field/field-writer.ts'
 import type { Due } from '../codec/key.ts'
 import { encodeBody } from '../codec/retained-codec.ts'
 import { COMMAND, type Command } from './command.ts'

@@ -3,8 +3,8 @@
 import { assert } from '#base/assert'
 import type { CloseSessionRequest, ForeignSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
 import type { BrokerIdentity, ExpirySeconds, SessionKey, Subscription } from '#contract/record/session'
-import { FieldReader } from '../codec/field-reader.ts'
-import { FieldWriter } from '../codec/field-writer.ts'
+import { FieldReader } from '../codec/field/field-reader.ts'
+import { FieldWriter } from '../codec/field/field-writer.ts'
 import { encodeSubscription, encodeWill, readOwner, readUser, type StoredSession, writeOwner, writeUser } from '../codec/session-codec.ts'
 import { COMMAND, type Command } from './command.ts'
 

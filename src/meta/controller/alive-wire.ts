@@ -3,8 +3,8 @@
 //
 //   beat    := version-u8 boot-u64         answer := version-u8                 to the leader of the metadata; who calls is known
 //   contact := version-u8                  answer := version-u8 reached-u8      whether the asked node reaches the metadata
-import { FieldReader } from '../codec/field-reader.ts'
-import { FieldWriter } from '../codec/field-writer.ts'
+import { FieldReader } from '../codec/field/field-reader.ts'
+import { FieldWriter } from '../codec/field/field-writer.ts'
 
 export const ALIVE_SERVICE = 'Alive'
 export const ALIVE_METHOD = Object.freeze({ beat: 'beat', contact: 'contact' })

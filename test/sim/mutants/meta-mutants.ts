@@ -110,7 +110,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'state-and-applied-index-are-written-apart',
     rule: 'R8',
-    file: 'src/meta/machine/mux.js',
+    file: 'src/meta/machine/apply/mux.js',
     from: 'writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) });',
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: false });',
     hunt: 'meta',

@@ -8,7 +8,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
   {
     name: 'applied-index-is-written-ahead-of-the-state',
     rule: 'R8',
-    file: 'src/meta/machine/mux.js',
+    file: 'src/meta/machine/apply/mux.js',
     from: 'writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) });',
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: true });',
     hunt: 'mqtt',

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { AssertionError } from '#base/assert'
-import { ChangeChain } from '../../../../src/meta/machine/change-chain.ts'
-import { DeclaredReads, Overlay } from '../../../../src/meta/machine/overlay.ts'
+import { ChangeChain } from '../../../../src/meta/machine/apply/change-chain.ts'
+import { DeclaredReads, Overlay } from '../../../../src/meta/machine/apply/overlay.ts'
 import type { Directory } from '../../../../src/meta/machine/state-machine.ts'
 import { MemoryKv } from '../memory-kv.ts'
 

@@ -2,11 +2,11 @@
 // What a batch of commands reads and writes: fetched from the store, changed in memory, written back at once.
 import { assert, must } from '#base/assert'
 import type { Kv, KvOperation } from '#base/port/kv'
-import { rangeOf } from '../codec/key.ts'
-import { scanRange } from '../scan.ts'
+import { rangeOf } from '../../codec/key.ts'
+import { scanRange } from '../../scan.ts'
+import type { BoundedRange, Directory, RangeView, ReadSet, StateView } from '../state-machine.ts'
 import type { ChangeChain } from './change-chain.ts'
 import { readRange } from './range-read.ts'
-import type { BoundedRange, Directory, RangeView, ReadSet, StateView } from './state-machine.ts'
 
 /** Scans that are under way at the same time: to begin one takes time of the loop. */
 const SCANS_MAX = 16

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the beginning of a range as it is after writes that have not reached the store.
 import type { Kv, KvOperation, KvPair } from '#base/port/kv'
-import { keyAfter } from '../codec/key.ts'
-import type { BoundedRange, RangeView } from './state-machine.ts'
+import { keyAfter } from '../../codec/key.ts'
+import type { BoundedRange, RangeView } from '../state-machine.ts'
 
 const PAGE_PAIRS = 64
 

@@ -3,8 +3,8 @@
 // Keys are without what all keys of the group begin with. The first pair is the applied record.
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import { encodePairs, installPairs, type StateSnapshot } from '#raft'
-import { decodeApplied } from '../codec/applied-codec.ts'
-import { GROUP_PREFIX_BYTES, type GroupKeys } from '../codec/key.ts'
+import { decodeApplied } from '../../codec/applied-codec.ts'
+import { GROUP_PREFIX_BYTES, type GroupKeys } from '../../codec/key.ts'
 
 /** Of the stream. Another one may be written only when all members of the cluster know it (R55). */
 export const SNAPSHOT_FORMAT = 1
