@@ -35,14 +35,24 @@ const batchFigures = ({ processorUs, sent, received, missing }: TrafficCost): Fi
   missing,
 })
 
+/** Subjects of a row with light traffic, or about three nodes, get their load so often, in turn: the speed of a machine changes from second to second. */
+const TURNS = 7
+/** More take too long to connect for each turn. */
+const TURN_PUBLISHERS_MAX = 200
+
 /** RobustMQ and Mosquitto are in every such row. */
 function trafficRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures, others: readonly BrokerName[] = []): Row {
+  const turns = traffic.rate !== undefined && traffic.publishers <= TURN_PUBLISHERS_MAX ? TURNS : 1
   const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
-    const readings: Readings = new Map()
-    for (const broker of ['RobustMQ', 'other build', 'Mosquitto', ...others] as const) {
-      const contender = await contenders.shared(broker, broker === 'Mosquitto' || broker === 'NATS' ? async () => {} : warmUp)
-      if (contender !== undefined) readings.set(broker, figuresOf(await runTraffic(contender, traffic, seconds)))
-    }
+    const samples = new Map<BrokerName, Figures[]>()
+    for (let turn = 0; turn < turns; turn++)
+      for (const broker of ['RobustMQ', 'other build', 'Mosquitto', ...others] as const) {
+        const contender = await contenders.shared(broker, broker === 'Mosquitto' || broker === 'NATS' ? async () => {} : warmUp)
+        if (contender === undefined) continue
+        const cost = await runTraffic(contender, traffic, turns === 1 ? seconds : seconds / 2, turn === 0 ? 1 : 0.2)
+        samples.set(broker, [...(samples.get(broker) ?? []), figuresOf(cost)])
+      }
+    const readings: Readings = new Map([...samples].map(([broker, figures]) => [broker, summaryOf(figures)]))
     if (figuresOf === scatteredFigures && traffic.qos > 0) readings.set('fsync + 1 ms', { 'p50 ms': fsyncMs(contenders) + 1 })
     return readings
   }
@@ -62,9 +72,6 @@ function fsyncMs(contenders: Contenders): number {
   return median(timesMs)
 }
 
-/** Subjects of a row about three nodes get their load so often, in turn: the speed of a machine changes from second to second. */
-const CLUSTER_TURNS = 7
-
 /** Medians, but all messages that are missing. */
 function summaryOf(samples: readonly Figures[]): Figures {
   const valuesOf = (figure: string): number[] => samples.map((sample) => sample[figure] ?? Number.NaN)
@@ -81,7 +88,7 @@ function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCos
       const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster()
       running.push({ subject, contender, warmUpSeconds: subject === 'one node' ? 6 : 15, samples: [] as Figures[] })
     }
-    for (let turn = 0; turn < CLUSTER_TURNS; turn++)
+    for (let turn = 0; turn < TURNS; turn++)
       for (const { contender, warmUpSeconds, samples } of running) {
         const cost = await runTraffic(contender, traffic, seconds / 2, turn === 0 ? warmUpSeconds : 0.2)
         samples.push({ ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
@@ -135,16 +142,17 @@ function tableRow(name: string, tableOf: ((filter: string) => string) | undefine
 
 const QOS = [0, 1] as const
 
+function scatteredRow(count: number, rate: number, qos: 0 | 1): Row {
+  const name = `scattered, ${count.toLocaleString('en')} pairs at ${rate} a second, QoS ${qos}`
+  return trafficRow(name, pairs(count, qos, { rate }), scatteredFigures, qos === 0 ? ['bare Node.js'] : [])
+}
+
 /** Before the batches, after which a node has gigabytes to verify in the background. */
 export const SCATTERED_ROWS: readonly Row[] = [
   trafficRow('lone message, QoS 0', pairs(1, 0, { rate: 500 }), loneFigures, ['bare Node.js']),
   trafficRow('lone message, QoS 1 in memory', pairs(1, 1, { rate: 500, root: MEMORY_ROOT }), loneFigures, ['bare Node.js']),
   trafficRow('lone message, QoS 1 durable', pairs(1, 1, { rate: 500 }), loneFigures, ['bare Node.js']),
-  ...QOS.flatMap((qos) => [
-    trafficRow(`scattered, 20 pairs at 500 a second, QoS ${qos}`, pairs(20, qos, { rate: 500 }), scatteredFigures),
-    trafficRow(`scattered, 200 pairs at 50 a second, QoS ${qos}`, pairs(200, qos, { rate: 50 }), scatteredFigures),
-    trafficRow(`scattered, 5,000 pairs at 1 a second, QoS ${qos}`, pairs(5000, qos, { rate: 1 }), scatteredFigures),
-  ]),
+  ...QOS.flatMap((qos) => [scatteredRow(20, 500, qos), scatteredRow(200, 50, qos), scatteredRow(5000, 1, qos)]),
 ]
 
 export const BATCH_ROWS: readonly Row[] = [
