@@ -159,7 +159,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     },
     {
       part: 'mqtt/connect/',
-      mayImport: ['mqtt/subscribe/', 'mqtt/session/', 'mqtt/context.ts', 'mqtt/presence/', 'mqtt/topic/', 'mqtt/codec/'],
+      mayImport: ['mqtt/subscribe/', 'mqtt/session/', 'mqtt/retained/', 'mqtt/context.ts', 'mqtt/presence/', 'mqtt/topic/', 'mqtt/codec/'],
     },
     { part: 'mqtt/publish/', mayImport: ['mqtt/session/', 'mqtt/context.ts', 'mqtt/topic/', 'mqtt/codec/'] },
     { part: 'mqtt/subscribe/', mayImport: ['mqtt/session/', 'mqtt/context.ts', 'mqtt/retained/', 'mqtt/topic/', 'mqtt/codec/'] },

@@ -6,6 +6,8 @@ import type { Clock } from '../port/clock.ts'
 const SHARE_MS = 3
 /** They go on at once, before the time is looked at again: what they do comes in microtasks, also when all of them have waited for the same promise. */
 const TOGETHER = 8
+/** Of `each`: items between two looks at the time. */
+const STEP_ITEMS = 256
 
 export class LoopShare {
   readonly #clock: Clock
@@ -50,6 +52,16 @@ export class LoopShare {
     const turn = this.enter()
     if (turn === undefined) work()
     else void turn.then(work)
+  }
+
+  /** Calls `work` for each item, in order: for the first ones before it returns, for the others when their turn comes. What `work` reads may change between two items. */
+  async each<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
+    let count = 0
+    for (const item of items) {
+      if (count > 0 && count % STEP_ITEMS === 0) await this.enter()
+      count++
+      work(item)
+    }
   }
 
   readonly #endOfTurn = (): void => {

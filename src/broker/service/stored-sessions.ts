@@ -5,7 +5,7 @@ import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node
 import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Session, SessionKey, Subscription } from '#contract/record/session'
-import { isShared, type ShardStore } from '#messaging'
+import { beginIn, isShared, type ShardStore } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { countBacklog } from './log-backlog.ts'
 
@@ -104,8 +104,8 @@ export class StoredSessions implements SessionDirectory {
     const backlog: LogBacklog[] = []
     for (const { id } of this.#store.logs()) {
       const cursor = cursors.find(({ log }) => log === id)
-      const began = owed.map(({ since }) => since.find(({ log }) => log === id)?.position ?? 0)
-      const found = await countBacklog(this.#store, id, cursor?.next ?? Math.min(...began), filters, COUNTED_MAX)
+      const from = cursor?.next ?? owed.reduce((first, { since }) => Math.min(first, beginIn(since, id)), Number.POSITIVE_INFINITY)
+      const found = await countBacklog(this.#store, id, from, filters, COUNTED_MAX)
       if (found.messages > 0) backlog.push(found)
     }
     return backlog

@@ -137,7 +137,7 @@ export interface EngineClient {
   attach(sink: TailSink): void
   /**
    * Adds an interest; resolves when every publish that begins from now on is delivered, also to logs that are created later. The positions are those of each log it concerns now.
-   * Counted: register twice, deregister twice.
+   * Counted: register twice, deregister twice. When it rejects, nothing was added.
    */
   register(filter: string): Promise<readonly LogPosition[]>
   deregister(filter: string): void

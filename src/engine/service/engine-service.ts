@@ -47,6 +47,7 @@ import { ReplicaCare } from './care/replica-care.ts'
 import { RetentionPlan } from './care/retention-plan.ts'
 import type { RoomKeeper, RoomOptions } from './care/room-keeper.ts'
 import { Upkeep } from './care/upkeep.ts'
+import { wantFromCluster } from './cluster-interest.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
@@ -327,11 +328,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   async register(filter: string): Promise<readonly LogPosition[]> {
-    const known = this.#concerned(filter)
     this.#feed.interest.add(filter)
-    this.#cluster?.want(filter)
-    const concerned = await this.#settled(filter, known)
-    return concerned.map(({ machine }) => ({ log: machine.log, position: machine.end }))
+    try {
+      const concerned = await this.#want(filter)
+      return concerned.map(({ machine }) => ({ log: machine.log, position: machine.end }))
+    } catch (error) {
+      this.#feed.interest.remove(filter)
+      throw error
+    }
   }
 
   deregister(filter: string): void {
@@ -340,9 +344,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   async openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
-    const known = this.#concerned(filter)
-    this.#cluster?.want(filter)
-    const concerned = await this.#settled(filter, known)
+    const concerned = await this.#want(filter)
     const logs = concerned.map(({ machine }) => this.#shareLog(machine))
     return this.#feed.shares.open(filter, sink, logs, progress, () => this.#cluster?.unwant(filter))
   }
@@ -473,13 +475,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return concerned
   }
 
-  /** The logs that a filter concerns, `known` and those of which only the other nodes knew, when all that was committed to them before is here. */
-  async #settled(filter: string, known: readonly Stripe[]): Promise<readonly Stripe[]> {
-    if (this.#cluster === undefined) return known
-    await this.#cluster.subscribed(known.map(({ machine }) => machine.log))
-    const later = this.#concerned(filter).filter((stripe) => !known.includes(stripe))
-    if (later.length > 0) await this.#catchUp(later)
-    return this.#concerned(filter)
+  /** The logs that a filter concerns, when all that was committed to them before is here. */
+  async #want(filter: string): Promise<readonly Stripe[]> {
+    const cluster = this.#cluster
+    return cluster === undefined ? this.#concerned(filter) : await wantFromCluster(cluster, filter, () => this.#concerned(filter))
   }
 
   #scheduleRetention(): void {

@@ -60,7 +60,7 @@ export class SubscriptionTable {
     const nodes = [this.#root]
     for (let node = nodes.pop(); node !== undefined; node = nodes.pop()) {
       for (const subscriber of node.here?.keys() ?? []) found.add(subscriber)
-      nodes.push(...(node.children?.values() ?? []))
+      for (const child of node.children?.values() ?? []) nodes.push(child)
     }
     return found
   }

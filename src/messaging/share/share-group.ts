@@ -279,7 +279,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   #review(): void {
     this.#localCount = this.#seats.reduce((count, { member }) => count + (member.isElsewhere === true ? 0 : 1), 0)
-    this.#qosMax = Math.max(0, ...this.#away.values(), ...this.#seats.map(({ target }) => target.qos))
+    this.#qosMax = this.#seats.reduce((most, { target }) => Math.max(most, target.qos), 0)
+    for (const qos of this.#away.values()) this.#qosMax = Math.max(this.#qosMax, qos)
   }
 
   // ---- records

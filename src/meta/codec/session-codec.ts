@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The stored forms of a session, its will and its subscriptions.
+import { reusing } from '#contract/record/positions'
 import type {
   BrokerIdentity,
   ExpirySeconds,
@@ -185,19 +186,22 @@ export function encodeSubscription(subscription: Subscription): Buffer {
   return writer.take()
 }
 
-export function decodeSubscription(bytes: Buffer): Subscription {
+/** `before`: the subscription that was read before this one; they share what is equal. */
+export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscription {
   const version = bytes[0] === SUBSCRIPTION_REPLAY_VERSION ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION
   const reader = new FieldReader(bytes, version, 'a stored subscription')
   const filter = reader.text()
   const qos = reader.uint8()
   const flags = reader.uint8()
   const identifier = reader.uint32()
-  const since: { log: number; position: number }[] = []
-  for (let left = reader.uint16(); left > 0; left--) since.push({ log: reader.uint32(), position: reader.uint64() })
+  const positions: { log: number; position: number }[] = []
+  for (let left = reader.uint16(); left > 0; left--) positions.push({ log: reader.uint32(), position: reader.uint64() })
+  const since = before === undefined ? positions : reusing(before.since, positions)
   const owed = (flags & RETAINED_OWED) === 0 ? undefined : { retainedAfter: reader.text() }
   reader.end()
   const noLocal = (flags & NO_LOCAL) !== 0
   const subscription = { filter, qos, noLocal, retainAsPublished: (flags & RETAIN_AS_PUBLISHED) !== 0, identifier, since }
+  if ((flags & (RETAINED_OWED | REPLAY | EXCLUSIVE)) === 0) return subscription
   const replay = (flags & REPLAY) === 0 ? undefined : { replay: true }
   return { ...subscription, ...owed, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
 }

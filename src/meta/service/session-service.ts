@@ -4,6 +4,7 @@ import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type {
@@ -55,6 +56,7 @@ export class SessionService {
   readonly #data: readonly GroupClient[]
   readonly #offset: readonly GroupClient[]
   readonly #logger: Logger
+  readonly #share: LoopShare
   readonly #gate: Pick<VersionGate, 'refusal'>
   /** Offset groups whose leftovers were collected under this leadership: a crash of this process is what would leave more. */
   readonly #collected = new Set<GroupClient>()
@@ -69,8 +71,10 @@ export class SessionService {
     offset: readonly GroupClient[],
     logger: Logger,
     gate: Pick<VersionGate, 'refusal'>,
+    share: LoopShare,
     crash: (reason: Error) => void,
   ) {
+    this.#share = share
     this.#gate = gate
     this.#data = data
     this.#offset = offset
@@ -179,12 +183,14 @@ export class SessionService {
     const { owner } = reply.previous ?? {}
     if (previous !== undefined && owner !== undefined && owner.node !== request.owner.node) await displace?.(previous, session)
     if (previous !== undefined && !present) this.#forgetCursors(previous, request)
+    const subscriptions: Subscription[] = []
+    await this.#share.each(reply.subscriptions, (bytes) => subscriptions.push(decodeSubscription(bytes, subscriptions.at(-1))))
     return {
       session,
       present,
       previous,
       ...(reply.isRecovered && { isRecovered: true }),
-      subscriptions: reply.subscriptions.map(decodeSubscription),
+      subscriptions,
       cursors: present ? await this.#claim(session.uid, session.epoch) : [],
     }
   }

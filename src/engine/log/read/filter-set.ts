@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Several topic filters as one question: does any of them match this topic? A short list is gone through, and its answers are remembered; a long one is looked up.
-import { FilterList } from '#base/collection/filter-list'
+import { FilterShapes } from '#base/collection/filter-shapes'
 import { hasWildcard, matches } from '#base/topic-filter'
 
 /** Answers remembered at most. */
@@ -16,7 +16,7 @@ export class FilterSet {
   /** '#' is among them: every topic matches whose name does not begin with '$' [MQTT-4.7.2-1]. */
   readonly #hash: boolean
   /** The wildcards of a long list. */
-  readonly #indexed: FilterList<{ readonly filter: string }> | undefined
+  readonly #indexed: { readonly filters: ReadonlySet<string>; readonly shapes: FilterShapes } | undefined
   readonly #answers = new Map<string, boolean>()
 
   /** 'all' for every topic there is. */
@@ -26,14 +26,15 @@ export class FilterSet {
     this.exact = new Set(list.filter((filter) => !hasWildcard(filter)))
     this.wildcards = list.filter(hasWildcard)
     this.#hash = list.includes('#')
-    this.#indexed = list.length > SHORT_MAX ? new FilterList(this.wildcards.map((filter) => ({ filter }))) : undefined
+    this.#indexed = list.length > SHORT_MAX ? { filters: new Set(this.wildcards), shapes: new FilterShapes(this.wildcards) } : undefined
   }
 
   matches(topic: string): boolean {
     if (this.all || this.exact.has(topic)) return true
     if (this.wildcards.length === 0) return false
     if (this.#hash && !topic.startsWith('$')) return true
-    if (this.#indexed !== undefined) return this.#indexed.first(topic) !== undefined
+    const indexed = this.#indexed
+    if (indexed !== undefined) return indexed.shapes.candidates(topic).some((filter) => indexed.filters.has(filter))
     const known = this.#answers.get(topic)
     if (known !== undefined) return known
     const answer = this.wildcards.some((filter) => matches(filter, topic))

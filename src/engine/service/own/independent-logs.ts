@@ -70,7 +70,7 @@ export class IndependentLogs implements OwnLogs {
   async start(): Promise<void> {
     const { logs, nextId } = await this.#meta.logs()
     const onDisk = new Set(await this.#onDisk.list(this.#table.firstIndependent))
-    this.#nextId = Math.max(this.#nextId, nextId, ...[...onDisk].map((log) => log + 1))
+    this.#nextId = [...onDisk].reduce((next, log) => Math.max(next, log + 1), Math.max(this.#nextId, nextId))
     const opening: Promise<void>[] = []
     for (const entry of logs) {
       const log = this.#add(entry)

@@ -3,17 +3,14 @@
 
 import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
-import type { ExpirySeconds, SessionKey, Subscription } from '#contract/record/session'
-import { ConcernedLogs, DELAYED_LOG, isShared } from '#messaging'
+import type { ExpirySeconds, SessionKey } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
 import { type BrokerContext, TENANT } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
-import { SessionCore } from '../session/session-core.ts'
-import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
-import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
-import { releaseExclusive } from '../subscribe/unsubscribe.ts'
+import type { SessionCore } from '../session/session-core.ts'
 import { openOwnSession } from './session-claim.ts'
+import { takeUp } from './take-up.ts'
 
 /** What CONNACK says of a connection that is accepted. */
 export interface Accepted {
@@ -154,80 +151,9 @@ async function settlePrevious(context: BrokerContext, opened: OpenedSession): Pr
   return opened
 }
 
-async function takeUp(
-  context: BrokerContext,
-  link: Link,
-  opened: OpenedSession,
-  access: Access,
-  windowLimit: number,
-): Promise<SessionCore> {
-  const { previous } = opened
-  const allowed = await keepAllowed(context, opened, access)
-  const subscriptions = allowed.filter(({ filter }) => !isShared(filter))
-  const session = new SessionCore(context, link, opened.session, access, windowLimit)
-  const concerned = new ConcernedLogs(context.store)
-  if (opened.present) {
-    await Promise.all(subscriptions.map(({ filter }) => concerned.register(filter)))
-    for (const { sequence, log } of await context.store.unreleased(session.uid)) {
-      if (sequence <= PACKET_ID_MAX) session.releases.restore(sequence, log)
-    }
-    for (const packetId of await context.delayed.unreleased(session.uid)) session.releases.restore(packetId, DELAYED_LOG)
-    for (const { retainedAfter: _, ...subscription } of subscriptions) {
-      if (subscription.replay === true) session.replays.restore(subscription, opened.cursors, concerned.of(subscription.filter))
-      else session.subscriptions.set(subscription.filter, subscription)
-    }
-  } else if (previous !== undefined) {
-    context.shares.ended([previous.uid])
-    await context.sequences.forget([previous.uid])
-  }
-  const { seats, automatic } = await claimAll(session, allowed).catch((error: unknown) => {
-    session.shared.close()
-    throw error
-  })
-  // From here to the CONNACK nothing else runs: the session is live from exactly where its cursors are taken up.
-  if (opened.present) {
-    session.restore(opened.cursors, concerned)
-    session.shared.takeUp(seats)
-    for (const subscription of session.subscriptions.values()) context.table.add(session, subscription)
-    for (const subscription of subscriptions) {
-      if (subscription.retainedAfter === undefined) continue
-      session.feeds.add(feedFor(session, subscription, concerned.of(subscription.filter)))
-    }
-  }
-  if (automatic !== undefined) for (const feed of activateSubscriptions(session, automatic)) session.feeds.add(feed)
-  return session
-}
-
 /**
  * Whether the will that the opening has found is due by it: with the end of the session any delay ends [MQTT-3.1.2-8], and a connection that is taken over,
  * from another broker or because it could not be closed, ends now. Another broker that has just closed it may be publishing the will, under the same sequence.
  * Asked only while a cluster is upgraded: else meta keeps such a will as owed.
  */
 const endsWill = ({ present, previous }: OpenedSession): boolean => !present || previous?.will?.delaySeconds === 0
-
-/** The last that has to be waited for: seats in the groups of an earlier connection, and the subscriptions that a client gets without asking. */
-async function claimAll(session: SessionCore, allowed: readonly Subscription[]) {
-  const seats = await session.shared.reclaim(allowed.filter(({ filter }) => isShared(filter)))
-  return { seats, automatic: await prepareAutomatic(session) }
-}
-
-/** The subscriptions of an earlier connection that its client may still have; the others end (Q22). */
-async function keepAllowed(context: BrokerContext, opened: OpenedSession, access: Access): Promise<readonly Subscription[]> {
-  const { meta, security, refusals } = context
-  const isAllowed = ({ filter, qos, exclusive }: Subscription): boolean => access.maySubscribe(filter, qos, exclusive)
-  const lost = opened.subscriptions.filter((subscription) => !isAllowed(subscription))
-  if (lost.length === 0) return opened.subscriptions
-  security.metrics.denied.subscribe.add(lost.length)
-  const filters = lost.map(({ filter }) => filter)
-  const { clientId, userName, address } = access.principal
-  refusals.refused({ clientId, address }, 'a session goes on without subscriptions that the rules do not allow any more', {
-    user: userName,
-    count: lost.length,
-    first: filters[0],
-  })
-  await meta.unsubscribe(opened.session, opened.session.epoch, filters)
-  await releaseExclusive(context, opened.session, lost)
-  return opened.subscriptions.filter(isAllowed)
-}
-
-const PACKET_ID_MAX = 0xffff

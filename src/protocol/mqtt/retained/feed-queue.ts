@@ -25,7 +25,7 @@ export class FeedQueue<Feed extends { resume(): void }> {
   /** The client has room, or may have. */
   resume(): void {
     this.#hasRoom = true
-    this.#beginNext()
+    this.proceed()
   }
 
   /** The client had no room for a message of the feed. No further feed begins until `resume`. */
@@ -35,14 +35,14 @@ export class FeedQueue<Feed extends { resume(): void }> {
     this.#hasRoom = false
   }
 
-  /** The feed is done or closed. */
+  /** The feed is done or closed. Call `proceed` for another one to take its place. */
   remove(feed: Feed): void {
     this.#waiting.delete(feed)
     this.#reading.delete(feed)
-    this.#beginNext()
   }
 
-  #beginNext(): void {
+  /** Lets as many begin as may, unless the client has no room. */
+  proceed(): void {
     while (this.#hasRoom && this.#waiting.size > 0 && this.#reading.size < READING_MAX) {
       const feed = this.#next.next().value as Feed
       this.#waiting.delete(feed)

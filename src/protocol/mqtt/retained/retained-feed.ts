@@ -9,9 +9,11 @@ import type { Clock } from '#base/port/clock'
 import { hasWildcard } from '#base/topic-filter'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { MetaClient, RetainedReader, RetainedValue } from '#contract/client/meta-client'
+import { positionIn } from '#contract/record/positions'
 import type { Subscription } from '#contract/record/session'
 import { beginIn, type LogSet, type ShardStore } from '#messaging'
 import type { FeedTurns } from './feed-turns.ts'
+import type { TouchedTopics } from './touched-topics.ts'
 
 export interface RetainedOutlet {
   /** Sends a retained message, or refuses it for want of room: then `resume` is called when there is some. */
@@ -28,8 +30,6 @@ export interface RetainedOutlet {
 
 const PAGE_MAX = 512
 const RETRY_MS = 1_000
-/** Topics remembered as delivered live while a feed runs. */
-const TOUCHED_MAX = 65_536
 
 /** What feeds read from. */
 export interface RetainedSource {
@@ -40,32 +40,41 @@ export interface RetainedSource {
   readonly durableLogs: LogSet
 }
 
+/** The subscription without the note of how far its retained messages were sent. */
+export function withoutFeed(subscription: Subscription): Subscription {
+  if (subscription.retainedAfter === undefined) return subscription
+  const { retainedAfter: _, ...plain } = subscription
+  return plain
+}
+
 export class RetainedFeed {
   readonly #source: RetainedSource
   readonly #outlet: RetainedOutlet
   readonly subscription: Subscription
   /** It goes on where an earlier connection stopped. */
   readonly continued: boolean
-  readonly #since: ReadonlyMap<number, number>
+  readonly #since: readonly LogPosition[]
   /** The filter has no wildcard. */
   readonly #isOneTopic: boolean
-  readonly #touched = new Set<string>()
+  #touched: TouchedTopics | undefined
+  /** Messages that `#touched` had counted before this feed. */
+  #touchedBefore = 0
   /** The last topic that was sent; '' before the first one. */
   #after: string
   #viewed = false
   #running = false
   #closed = false
 
-  /** A subscription that says `retainedAfter` goes on there. `since`: the end of each durable log concerned at the moment when the subscription became live. */
+  /** A subscription that says `retainedAfter` goes on there. `since`: the end of each durable log concerned at the moment when the subscription became live, ascending. */
   constructor(source: RetainedSource, outlet: RetainedOutlet, subscription: Subscription, since: readonly LogPosition[]) {
     this.#source = source
     this.#outlet = outlet
-    const { retainedAfter, ...plain } = subscription
-    this.subscription = plain
-    this.#isOneTopic = !hasWildcard(plain.filter)
+    const { retainedAfter, filter } = subscription
+    this.subscription = withoutFeed(subscription)
+    this.#isOneTopic = !hasWildcard(filter)
     this.continued = retainedAfter !== undefined
     this.#after = retainedAfter ?? ''
-    this.#since = new Map(since.map(({ log, position }) => [log, position]))
+    this.#since = since
   }
 
   get filter(): string {
@@ -77,9 +86,14 @@ export class RetainedFeed {
     return { ...this.subscription, retainedAfter: this.#after }
   }
 
-  /** A live message of the topic was delivered: its retained value is history. */
-  touch(topic: string): void {
-    if (this.#isOneTopic ? topic === this.filter : this.#touched.size < TOUCHED_MAX) this.#touched.add(topic)
+  get isClosed(): boolean {
+    return this.#closed
+  }
+
+  /** The retained value of a topic that is touched from now on is not sent. */
+  watch(touched: TouchedTopics): void {
+    this.#touched = touched
+    this.#touchedBefore = touched.count
   }
 
   /** Begins, or goes on when there is room again. */
@@ -96,7 +110,7 @@ export class RetainedFeed {
     try {
       if (!this.#viewed) {
         // Every record before `since` that is retained must be in the view, or it would be in neither.
-        for (const [log, position] of this.#since) await this.#source.store.retainedUpTo(log, position)
+        for (const { log, position } of this.#since) await this.#source.store.retainedUpTo(log, position)
         this.#viewed = true
       }
       const read = await this.#source.meta.retainedReader(this.filter)
@@ -145,10 +159,11 @@ export class RetainedFeed {
   }
 
   #isLive(value: RetainedValue): boolean {
-    const since = this.#since.get(value.log)
+    const since = positionIn(this.#since, value.log)
     // A log that was not there when the subscription became live has only what came after.
     const isLater = since === undefined ? this.#source.durableLogs.has(value.log) : value.position >= since
-    return isLater || this.#touched.has(value.topic) || (this.continued && this.#isOwed(value))
+    const isTouched = this.#touched?.isTouchedAfter(value.topic, this.#touchedBefore) === true
+    return isLater || isTouched || (this.continued && this.#isOwed(value))
   }
 
   /** What was published since the subscription began, while the client was away too, waits for it in the log, or has been sent from there. */

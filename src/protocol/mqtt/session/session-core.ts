@@ -79,6 +79,8 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   readonly changes: ChangeQueue<SessionCore> = new ChangeQueue<SessionCore>(this)
   #closing: Promise<void> | undefined
   #isClosed = false
+  /** From `goLive` until it is closed. Before and after that, it may be in the table of subscriptions, and takes no message. */
+  #isLive = false
 
   constructor(context: BrokerContext, link: Link, record: Session, access: Access, windowLimit: number) {
     this.context = context
@@ -134,7 +136,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
 
   deliver(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
     const claim = cursor.publisher === this.uid ? target.own : target
-    if (claim === undefined || this.#isClosed) return
+    if (claim === undefined || !this.#isLive) return
     if (this.#closing !== undefined) {
       this.consumer.postpone(log, cursor.position)
       return
@@ -151,11 +153,12 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   skipped(log: LogId, from: Position): void {
-    this.consumer.skipped(log, from)
+    if (this.#isLive) this.consumer.skipped(log, from)
   }
 
   /** `group`: number of the shared group that hands it out; 0 when it is for a subscription of this session. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group = 0): boolean {
+    if (!this.#isLive) return false
     const claim = cursor.publisher === this.uid ? target.own : target
     if (claim === undefined) return true
     if (this.#isExpired(batch, cursor)) return true
@@ -340,7 +343,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   advanced(log: LogId): void {
-    if (!this.persistent) return
+    if (!this.persistent || !this.#isLive) return
     this.cursors.mark(log)
     this.context.saver.mark(this)
   }
@@ -360,6 +363,12 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   // ---- an earlier connection's state
+
+  /** Call it in the turn in which CONNACK is sent. What was committed before is not delivered live. */
+  goLive(): void {
+    this.context.fanOut.leave(this)
+    this.#isLive = true
+  }
 
   /** Takes up the cursors of an earlier connection. What is in flight is sent again by `resume`, before anything else. */
   restore(cursors: readonly Cursor[], concerned: ConcernedLogs): void {
@@ -433,6 +442,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     // Subscriptions that the client asked for before it left are there when it comes back.
     if (this.persistent && !this.changes.isEmpty) await this.changes.settled()
     this.#isClosed = true
+    this.#isLive = false
     const owed = this.feeds.close()
     this.cursors.close()
     this.consumer.close()
@@ -440,12 +450,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.#resends?.close()
     this.held.drop()
     this.changes.close()
-    for (const filter of this.subscriptions.keys()) {
-      context.table.remove(this, filter)
-      context.store.deregister(filter)
-    }
-    this.shared.close()
-    this.replays.close()
+    const ended = this.endSubscriptions()
     try {
       if (this.#commits()) await context.saver.saveNow(this)
       await owed
@@ -456,10 +461,23 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
         error: String(error),
       })
     } finally {
+      await ended
       this.shared.endWatches()
       context.saver.forget(this)
       context.sessions.remove(this.clientId, this)
     }
+  }
+
+  /** For a session that is not live: takes its subscriptions out of this node, many of them over several turns of the loop. Those in meta stay. */
+  endSubscriptions(): Promise<void> {
+    const { table, store, changes } = this.context
+    const ended = changes.each(this.subscriptions.keys(), (filter) => {
+      table.remove(this, filter)
+      store.deregister(filter)
+    })
+    this.shared.close()
+    this.replays.close()
+    return ended
   }
 }
 

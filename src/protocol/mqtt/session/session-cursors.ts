@@ -101,8 +101,12 @@ const isGone = (store: Pick<BrokerContext['store'], 'describe'>, log: LogId): bo
 /** The earliest beginning in each log of the subscriptions that it concerns. */
 function beginnings(subscriptions: Iterable<Subscription>, concerned: ConcernedLogs): ReadonlyMap<LogId, Position> {
   const begins = new Map<LogId, Position>()
+  let last: { readonly logs: readonly LogId[]; readonly since: Subscription['since'] } | undefined
   for (const { filter, since } of subscriptions) {
-    for (const log of concerned.of(filter)) {
+    const logs = concerned.of(filter)
+    if (logs === last?.logs && since === last.since) continue
+    last = { logs, since }
+    for (const log of logs) {
       const begin = beginIn(since, log)
       const earliest = begins.get(log)
       if (earliest === undefined || begin < earliest) begins.set(log, begin)

@@ -2,11 +2,13 @@
 // The retained messages that a session's new subscriptions are still owed. What does not fit into the connection that subscribed goes on in
 // the next one: they are QoS 1 and 2 messages like others.
 import { LazyMap } from '#base/collection/lazy-map'
+import { slicesOf } from '#base/collection/slices'
 import type { Subscription } from '#contract/record/session'
 import type { BrokerContext } from '../context.ts'
 import { FeedQueue } from '../retained/feed-queue.ts'
 import type { RetainedFeed } from '../retained/retained-feed.ts'
-import { storedForm } from './stored-subscription.ts'
+import { TouchedTopics } from '../retained/touched-topics.ts'
+import { COMMIT_FILTERS_MAX, storedForm } from './stored-subscription.ts'
 
 /** The session that the feeds belong to. */
 interface FeedOwner {
@@ -23,20 +25,33 @@ export class SessionFeeds {
   readonly #feeds = new LazyMap<string, RetainedFeed>()
   /** Undefined while there is no feed, as for most of a session's life. */
   #queue: FeedQueue<RetainedFeed> | undefined
+  /** Undefined while there is no feed. */
+  #touched: TouchedTopics | undefined
 
   constructor(context: Pick<BrokerContext, 'meta' | 'durableLogs'>, owner: FeedOwner) {
     this.#context = context
     this.#owner = owner
   }
 
-  /** Begins to send with the next `resume`. */
-  add(feed: RetainedFeed): void {
-    this.#feeds.set(feed.filter, feed)
-    this.#queue ??= new FeedQueue()
-    this.#queue.add(feed)
+  /** Call it in the turn in which their subscriptions become live. They send nothing until they are queued. */
+  add(feeds: readonly RetainedFeed[]): void {
+    for (const feed of feeds) {
+      this.#touched ??= new TouchedTopics()
+      feed.watch(this.#touched)
+      this.#feeds.set(feed.filter, feed)
+    }
   }
 
-  /** The subscription is gone, or replaced. */
+  /** Feeds that were added begin to send with the next `resume`. */
+  queue(feeds: readonly RetainedFeed[]): void {
+    for (const feed of feeds) {
+      if (feed.isClosed) continue
+      this.#queue ??= new FeedQueue()
+      this.#queue.add(feed)
+    }
+  }
+
+  /** The subscription is gone, or replaced. No other feed begins instead until `resume`: the next one may be about to be stopped too. */
   stop(filter: string): void {
     const feed = this.#feeds.get(filter)
     if (feed === undefined) return
@@ -46,7 +61,7 @@ export class SessionFeeds {
 
   /** A retained message was delivered live. */
   touch(topic: string): void {
-    for (const feed of this.#feeds.values()) feed.touch(topic)
+    this.#touched?.touch(topic)
   }
 
   resume(): void {
@@ -59,6 +74,7 @@ export class SessionFeeds {
 
   done(feed: RetainedFeed): void {
     this.#remove(feed)
+    this.#queue?.proceed()
     if (feed.continued && this.#owner.persistent) void this.#save([feed.subscription])
   }
 
@@ -67,9 +83,10 @@ export class SessionFeeds {
     const feeds = [...this.#feeds.values()]
     this.#feeds.clear()
     this.#queue = undefined
-    const unfinished = feeds.map((feed) => feed.unfinished)
+    this.#touched = undefined
     for (const feed of feeds) feed.close()
-    if (unfinished.length > 0 && this.#owner.persistent) await this.#save(unfinished)
+    if (!this.#owner.persistent) return
+    for (const slice of slicesOf(feeds, COMMIT_FILTERS_MAX)) if (!(await this.#save(slice.map((feed) => feed.unfinished)))) return
   }
 
   #remove(feed: RetainedFeed): void {
@@ -77,19 +94,23 @@ export class SessionFeeds {
     if (this.#feeds.get(feed.filter) === feed) this.#feeds.delete(feed.filter)
     this.#queue?.remove(feed)
     if (this.#queue?.isEmpty === true) this.#queue = undefined
+    if (this.#queue === undefined && this.#feeds.size === 0) this.#touched = undefined
   }
 
-  async #save(subscriptions: readonly Subscription[]): Promise<void> {
+  /** False when the session cannot be written any more. */
+  async #save(subscriptions: readonly Subscription[]): Promise<boolean> {
     const { tenant, clientId } = this.#owner.record
     const { meta, durableLogs } = this.#context
     try {
-      await meta.subscribe(
+      const written = await meta.subscribe(
         { tenant, clientId },
         this.#owner.epoch,
         subscriptions.map((subscription) => storedForm(durableLogs, subscription)),
       )
+      return written.kind !== 'fenced'
     } catch (error) {
       this.#owner.failed(error)
+      return false
     }
   }
 }

@@ -9,7 +9,7 @@ import type { BrokerContext } from '../context.ts'
 
 /** The session, as far as its replays need it. */
 interface ReplayOwner extends ReplaySession {
-  readonly context: Pick<BrokerContext, 'store' | 'reads' | 'durableLogs' | 'table' | 'fanOut'>
+  readonly context: Pick<BrokerContext, 'store' | 'reads' | 'durableLogs' | 'table' | 'fanOut' | 'changes'>
 }
 
 const NO_PLACES: ReadonlyMap<LogId, Position> = new Map()
@@ -17,6 +17,9 @@ const NO_PLACES: ReadonlyMap<LogId, Position> = new Map()
 export class SessionReplays {
   readonly #session: ReplayOwner
   readonly #byFilter = new LazyMap<string, Replay>()
+  /** There was room since the replays were last gone through. */
+  #hasRoom = false
+  #isResuming = false
 
   constructor(session: ReplayOwner) {
     this.#session = session
@@ -77,8 +80,20 @@ export class SessionReplays {
     return true
   }
 
+  /** There is room. Each replay begins to read at once, so thousands of them are gone through over several turns of the loop. */
   resume(): void {
-    for (const replay of this.#byFilter.values()) replay.resume()
+    if (this.#byFilter.size === 0) return
+    this.#hasRoom = true
+    if (!this.#isResuming) void this.#resumeAll()
+  }
+
+  async #resumeAll(): Promise<void> {
+    this.#isResuming = true
+    while (this.#hasRoom) {
+      this.#hasRoom = false
+      await this.#session.context.changes.each(this.#byFilter.values(), (replay) => replay.resume())
+    }
+    this.#isResuming = false
   }
 
   /** Nothing is delivered any more; places stay readable. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The subscriptions of one session by filter, without shared ones and replays, and its claim on each record by them. A session that catches up asks for
 // the claim of every record, so what follows from the topic alone is remembered.
-import { FilterList } from '#base/collection/filter-list'
+import { FilterShapes } from '#base/collection/filter-shapes'
 import { LazyMap } from '#base/collection/lazy-map'
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -17,21 +17,16 @@ interface Matching {
 
 /** Topics of which that is remembered: those of a page of records and some more. */
 const TOPICS_MAX = 1024
-/** So many subscriptions are gone through for each question. Of more, an index is kept. */
+/** So many subscriptions are gone through for each question. More are looked up. */
 const UNINDEXED_MAX = 32
-
-interface Index {
-  readonly list: FilterList<Subscription>
-  readonly filters: readonly string[]
-  /** Those of QoS 1 and 2. */
-  readonly acknowledgedFilters: readonly string[]
-}
 
 export class SessionSubscriptions extends LazyMap<string, Subscription> {
   readonly #subscriber: Subscriber
   readonly #matching = new LazyMap<string, Matching>()
-  /** Made by the first question after a change. */
-  #index: Index | undefined
+  /** From the time when there were more than UNINDEXED_MAX. */
+  #shapes: FilterShapes | undefined
+  /** The long answers of `filters`, by its argument, until a subscription changes. */
+  #listed: Map<boolean, readonly string[]> | undefined
 
   constructor(subscriber: Subscriber) {
     super()
@@ -40,24 +35,31 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
 
   override set(filter: string, subscription: Subscription): void {
     this.#forget()
+    if (!this.has(filter)) this.#shapes?.add(filter)
     super.set(filter, subscription)
+    if (this.size > UNINDEXED_MAX) this.#shapes ??= new FilterShapes(this.keys())
   }
 
   override delete(filter: string): boolean {
     this.#forget()
+    if (this.has(filter)) this.#shapes?.remove(filter)
     return super.delete(filter)
   }
 
   override clear(): void {
     this.#forget()
+    this.#shapes = undefined
     super.clear()
   }
 
   /** Of the subscriptions of QoS 1 and 2, or of all. A long array stays the same one until a subscription changes. */
   filters(withQos0: boolean): readonly string[] {
-    const index = this.#indexOfMany()
-    if (index === undefined) return filtersOf([...this.values()], withQos0)
-    return withQos0 ? index.filters : index.acknowledgedFilters
+    const listed = this.#listed?.get(withQos0)
+    if (listed !== undefined) return listed
+    const filters: string[] = []
+    for (const { filter, qos } of this.values()) if (qos > 0 || withQos0) filters.push(filter)
+    if (this.size > UNINDEXED_MAX) this.#listed = (this.#listed ?? new Map()).set(withQos0, filters)
+    return filters
   }
 
   /** The claim on a record by the subscriptions that had begun at its position; undefined when there is none. */
@@ -72,7 +74,9 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
   }
 
   #match(topic: string): Matching {
-    const subscriptions = this.#indexOfMany()?.list.all(topic) ?? [...this.values()].filter(({ filter }) => matches(filter, topic))
+    const subscriptions =
+      this.#shapes?.candidates(topic).flatMap((filter) => this.get(filter) ?? []) ??
+      [...this.values()].filter(({ filter }) => matches(filter, topic))
     const matching = { subscriptions, target: this.#merged(subscriptions) }
     if (this.#matching.size >= TOPICS_MAX) this.#matching.clear()
     this.#matching.set(topic, matching)
@@ -83,18 +87,8 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
     return subscriptions.length === 0 ? undefined : mergeClaims(this.#subscriber, subscriptions)
   }
 
-  #indexOfMany(): Index | undefined {
-    if (this.#index !== undefined || this.size <= UNINDEXED_MAX) return this.#index
-    const all = [...this.values()]
-    this.#index = { list: new FilterList(all), filters: filtersOf(all, true), acknowledgedFilters: filtersOf(all, false) }
-    return this.#index
-  }
-
   #forget(): void {
     this.#matching.clear()
-    this.#index = undefined
+    this.#listed = undefined
   }
 }
-
-const filtersOf = (subscriptions: readonly Subscription[], withQos0: boolean): readonly string[] =>
-  subscriptions.filter(({ qos }) => qos > 0 || withQos0).map(({ filter }) => filter)

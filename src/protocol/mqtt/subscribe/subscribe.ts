@@ -3,16 +3,16 @@
 // subscriptions of a session that outlives its connection are committed (Q16).
 
 import { must } from '#base/assert'
+import { slicesOf } from '#base/collection/slices'
 import { isSystemFilter } from '#broker'
 import type { LogId } from '#contract/client/engine-client'
 import type { Subscription } from '#contract/record/session'
 import { beginIn, ConcernedLogs, isShared, parseShared, type ReplayStart, replayStarts } from '#messaging'
 import { REASON, type SubscribePacket, type SubscriptionRequest } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
 import { RetainedFeed } from '../retained/retained-feed.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import type { SharedGrant } from '../session/shared-subscriptions.ts'
-import { storedForm } from '../session/stored-subscription.ts'
+import { COMMIT_FILTERS_MAX, storedForm } from '../session/stored-subscription.ts'
 import { hasPrefix } from '../topic/filter-name.ts'
 import { reviewSession, tellDenied } from './access-review.ts'
 import { claimExclusive } from './exclusive-claim.ts'
@@ -22,7 +22,7 @@ import { isNodeFull, requestsOf } from './subscription-limits.ts'
 import type { NamedRequest } from './subscription-name.ts'
 import { removeSubscription } from './unsubscribe.ts'
 
-/** Filters that are registered before others may have a turn: one packet may have a hundred thousand. */
+/** Filters that are registered before others may have a turn. */
 const TURN_FILTERS = 256
 
 /** Answers with one reason code for each filter, in their order; `reasonString` says why, for people. */
@@ -58,6 +58,12 @@ interface Asked {
   readonly retained: Promise<void> | undefined
 }
 
+/** Of subscriptions that are live, and of which the client has not been told. */
+interface Begun {
+  readonly reasonCodes: readonly number[]
+  readonly feeds: readonly RetainedFeed[]
+}
+
 /** False when too many packets of the client wait. */
 export function takeSubscribe(session: SessionCore, packet: SubscribePacket, answers: Answers): boolean {
   const replay = readReplay(packet)
@@ -74,32 +80,45 @@ export function takeSubscribe(session: SessionCore, packet: SubscribePacket, ans
 
 async function subscribe(session: SessionCore, asked: readonly Asked[]): Promise<void> {
   const first = must(asked[0], 'a change has a packet')
-  const requests = asked.flatMap(({ packet }) => requestsOf(session, packet))
   if (first.replay.kind === 'malformed') {
-    const refused = requests.map(() => REASON.implementationSpecificError)
+    const refused = first.packet.filters.map(() => REASON.implementationSpecificError)
     first.answers.sendSuback(first.packet.packetId, refused, first.replay.reason)
     return
   }
   for (const { retained } of asked) if (retained !== undefined) await retained
-  const prepared = await prepareSubscriptions(session, requests, first.replay.start)
+  const packets = asked.map(({ packet }) => packet)
+  const slices: Begun[] = []
+  for (const requests of slicesOf(requestsOf(session, packets), COMMIT_FILTERS_MAX)) {
+    if (slices.length > 0) await session.context.changes.enter()
+    const begun = await begin(session, requests, first.replay.start)
+    if (begun === undefined) return
+    slices.push(begun)
+  }
+  const reasonCodes = slices.flatMap((slice) => slice.reasonCodes)
+  for (const { packet, answers } of asked) answers.sendSuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
+  session.replays.resume()
+  for (const { feeds } of slices) session.feeds.queue(feeds)
+  session.feeds.resume()
+}
+
+/** Makes subscriptions live and commits them. Undefined when the session was closed meanwhile. */
+async function begin(session: SessionCore, requests: readonly NamedRequest[], replay: ReplayStart | undefined): Promise<Begun | undefined> {
+  const prepared = await prepareSubscriptions(session, requests, replay)
+  const { granted, reasonCodes } = prepared
   if (session.closed) {
-    for (const { subscription, shared } of prepared.granted) if (shared === undefined) session.context.store.deregister(subscription.filter)
-    return
+    for (const { subscription, shared } of granted) if (shared === undefined) session.context.store.deregister(subscription.filter)
+    return undefined
   }
   const feeds = activateSubscriptions(session, prepared)
   // What went by at QoS 0 while they were raised must not be owed when the client comes back.
-  const begunLater = prepared.granted.flatMap(({ subscription }) => begunLaterThan(session, subscription) ?? [])
+  const begunLater = granted.flatMap(({ subscription }) => begunLaterThan(session, subscription) ?? [])
   if (begunLater.length > 0) await commit(session, begunLater)
   // The places of an earlier replay of the same filter must not be found again.
-  const replays = prepared.granted.some(({ subscription }) => subscription.replay === true)
+  const replays = granted.some(({ subscription }) => subscription.replay === true)
   if (session.persistent && replays) await session.context.saver.saveNow(session)
-  if (session.closed) return
-  const reasonCodes = [...prepared.reasonCodes]
-  for (const { packet, answers } of asked) answers.sendSuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
-  tellSubscribed(session, prepared.granted)
-  session.replays.resume()
-  for (const feed of feeds) session.feeds.add(feed)
-  session.feeds.resume()
+  if (session.closed) return undefined
+  tellSubscribed(session, granted)
+  return { reasonCodes, feeds }
 }
 
 /** Registers and commits what may be subscribed to. Nothing is delivered yet: what happens until then is not seen by the subscriptions. */
@@ -160,14 +179,15 @@ async function commit({ context, record, epoch, persistent, link }: SessionCore,
 /** The live form of a subscription that has begun in some log after what was committed; undefined when it has not, or has gone. */
 function begunLaterThan({ subscriptions }: SessionCore, { filter, since }: Subscription): Subscription | undefined {
   const live = subscriptions.get(filter)
-  return live?.since.some(({ log, position }) => position > beginIn(since, log)) === true ? live : undefined
+  return live?.since !== since && live?.since.some(({ log, position }) => position > beginIn(since, log)) === true ? live : undefined
 }
 
-/** Makes the subscriptions live. Returns the feeds of retained messages that they are owed, which begin when the client has been told. */
+/** Makes the subscriptions live. Returns the feeds of retained messages that they are owed, to be queued when the client has been told. */
 export function activateSubscriptions(session: SessionCore, { granted, concerned, rulesVersion }: Prepared): readonly RetainedFeed[] {
   // What was committed before is for the subscriptions that there were.
   session.context.fanOut.settle(session)
   const feeds = granted.flatMap((grant) => activate(session, grant, concerned) ?? [])
+  session.feeds.add(feeds)
   // Rules that changed meanwhile have not seen these subscriptions.
   if (session.context.security.version !== rulesVersion) reviewSession(session)
   return feeds
@@ -247,13 +267,14 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
   if (!isNew) context.store.deregister(filter)
   session.feeds.stop(filter)
   const logs = concerned.of(filter)
-  const live = replaced?.qos === 0 ? { ...subscription, since: endsOf(context, logs) } : subscription
+  // A subscription at QoS 0 goes on being served while it is replaced. What has passed until now is not owed again at a higher QoS.
+  const live = replaced?.qos === 0 ? { ...subscription, since: concerned.endsOf(filter) } : subscription
   session.subscriptions.set(filter, live)
   context.table.add(session, live)
   if (isNew) passOver(session, live, logs)
   for (const log of logs) if (context.durableLogs.has(log) && context.store.describe(log)?.model === 'shared') session.consumer.follow(log)
   if (!context.config.retainAvailable || request.retainHandling === 2 || (request.retainHandling === 1 && !isNew)) return undefined
-  return feedFor(session, live, logs)
+  return feedFor(session, live, concerned)
 }
 
 /**
@@ -273,14 +294,10 @@ function passOver(
   }
 }
 
-/** A subscription at QoS 0 goes on being served while it is replaced. What has passed until now is not owed again at a higher QoS. */
-const endsOf = ({ store }: BrokerContext, logs: readonly LogId[]): Subscription['since'] =>
-  logs.map((log) => ({ log, position: store.extent(log).end }))
-
-/** Call it in the turn in which the subscription becomes live. `logs`: all that it concerns. */
-export function feedFor(session: SessionCore, subscription: Subscription, logs: readonly LogId[]): RetainedFeed {
+/** Call it in the turn in which the subscription becomes live. */
+export function feedFor(session: SessionCore, subscription: Subscription, concerned: ConcernedLogs): RetainedFeed {
   const { store, durableLogs, meta, clock, systemTopics, feedTurns } = session.context
-  const live = logs.filter((log) => durableLogs.has(log)).map((log) => ({ log, position: store.extent(log).end }))
+  const live = concerned.endsOf(subscription.filter, durableLogs)
   // What the server says of itself is no retained message, but comes like one.
   const source = isSystemFilter(subscription.filter) ? systemTopics : meta
   return new RetainedFeed({ store, meta: source, clock, turns: feedTurns, durableLogs }, session, subscription, live)

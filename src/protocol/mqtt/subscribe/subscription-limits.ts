@@ -4,16 +4,18 @@ import { REASON, type SubscribePacket } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { type NamedRequest, nameRequest } from './subscription-name.ts'
 
-/** What a packet asks for. What comes after the filters that one packet may have is refused without a look at it. */
-export function requestsOf(session: SessionCore, { filters, identifier }: SubscribePacket): readonly NamedRequest[] {
+/** What packets ask for, in order. What comes after the filters that one packet may have is refused without a look at it. */
+export function* requestsOf(session: SessionCore, packets: readonly SubscribePacket[]): Generator<NamedRequest> {
   const { config, metrics } = session.context
   const { subscribeFiltersMax } = config
-  if (filters.length > subscribeFiltersMax) metrics.limits.subscribe_filters.add(1)
-  return filters.map((request, at) =>
-    at < subscribeFiltersMax
-      ? nameRequest(session, request, identifier)
-      : { request, exclusive: false, identifier, refusal: REASON.quotaExceeded },
-  )
+  for (const { filters, identifier } of packets) {
+    if (filters.length > subscribeFiltersMax) metrics.limits.subscribe_filters.add(1)
+    for (const [at, request] of filters.entries()) {
+      yield at < subscribeFiltersMax
+        ? nameRequest(session, request, identifier)
+        : { request, exclusive: false, identifier, refusal: REASON.quotaExceeded }
+    }
+  }
 }
 
 /** What a subscription costs at most, with a filter of usual length. */

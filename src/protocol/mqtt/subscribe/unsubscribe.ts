@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // UNSUBSCRIBE (MQTT 5 section 3.10). UNSUBACK leaves when the end of the subscriptions is committed, for a session that outlives its connection.
 
+import { slicesOf } from '#base/collection/slices'
 import type { Session, Subscription } from '#contract/record/session'
 import { REASON, type UnsubscribePacket } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'
 import type { SessionCore } from '../session/session-core.ts'
+import { COMMIT_FILTERS_MAX } from '../session/stored-subscription.ts'
 import { hasPrefix } from '../topic/filter-name.ts'
 import { tellUnsubscribed } from './subscription-events.ts'
 import { nameFilter } from './subscription-name.ts'
@@ -32,8 +34,22 @@ export function takeUnsubscribe(session: SessionCore, packet: UnsubscribePacket,
 }
 
 async function unsubscribe(session: SessionCore, asked: readonly Asked[]): Promise<void> {
+  const names = asked.flatMap(({ packet }) => packet.filters)
+  const reasonCodes: number[] = []
+  for (const slice of slicesOf(names, COMMIT_FILTERS_MAX)) {
+    if (reasonCodes.length > 0) await session.context.changes.enter()
+    const codes = await end(session, slice)
+    if (codes === undefined) return
+    reasonCodes.push(...codes)
+  }
+  for (const { packet, answers } of asked) answers.sendUnsuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
+  session.feeds.resume()
+}
+
+/** Ends subscriptions, and returns a reason code for each name. Undefined when the session was closed meanwhile. */
+async function end(session: SessionCore, names: readonly string[]): Promise<readonly number[] | undefined> {
   const { context } = session
-  const filters = asked.flatMap(({ packet }) => packet.filters).map((name) => nameFilter(session, name)?.filter)
+  const filters = names.map((name) => nameFilter(session, name)?.filter)
   const ending = filters.flatMap((filter) =>
     filter === undefined
       ? []
@@ -42,21 +58,20 @@ async function unsubscribe(session: SessionCore, asked: readonly Asked[]): Promi
   for (const { filter } of ending) await session.shared.leaving(filter)
   if (session.persistent && ending.length > 0) {
     const { tenant, clientId } = session.record
-    const names = ending.map(({ filter }) => filter)
-    const written = await context.meta.unsubscribe({ tenant, clientId }, session.epoch, names)
+    const stored = ending.map(({ filter }) => filter)
+    const written = await context.meta.unsubscribe({ tenant, clientId }, session.epoch, stored)
     if (written.kind === 'fenced') session.link.takenOver()
   }
   await releaseExclusive(context, session.record, ending)
   context.fanOut.settle(session)
-  if (session.closed) return
+  if (session.closed) return undefined
   const reasonCodes = filters.map((filter) => {
     if (filter !== undefined && session.shared.remove(filter)) return REASON.success
     if (filter === undefined) return REASON.noSubscriptionExisted
     return session.replays.stop(filter) || removeSubscription(session, filter) ? REASON.success : REASON.noSubscriptionExisted
   })
-  const unanswered = [...reasonCodes]
-  for (const { packet, answers } of asked) answers.sendUnsuback(packet.packetId, unanswered.splice(0, packet.filters.length))
   tellUnsubscribed(session, filters, reasonCodes)
+  return reasonCodes
 }
 
 /** False when there is no such subscription. */

@@ -106,3 +106,28 @@ test('a share of no time lets one in at each turn, though time passes between tw
     assert.deepEqual(done, expected)
   }
 })
+
+test('a long list is gone through over many turns, and who asks meanwhile does not wait for its end', async () => {
+  const { clock, share, done, ask, endTurn } = setUp(0)
+  const items = Array.from({ length: 10_000 }, (_, at) => at)
+  const all = share.each(items, (item) => {
+    clock.nowMs += 0.01
+    done.push(item)
+  })
+  await settled()
+  ask(-1)
+  for (let before = done.length; await endTurn(); before = done.length) assert.ok(done.length - before < 1000)
+  await all
+  assert.ok(done.indexOf(-1) < 2000)
+  assert.deepEqual(
+    done.filter((item) => item >= 0),
+    items,
+  )
+})
+
+test('a short list is gone through at once, however little time is left', () => {
+  const { share, done, ask } = setUp(100)
+  ask(0)
+  void share.each([1, 2, 3], (item) => done.push(item))
+  assert.deepEqual(done, [0, 1, 2, 3])
+})

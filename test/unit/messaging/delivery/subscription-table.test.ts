@@ -72,3 +72,10 @@ test('a change of subscriptions is seen by the next message', () => {
   assert.equal(table.route('a').length, 0)
   assert.equal(table.size, 0)
 })
+
+test('all subscribers are found when a level has a filter for each of 200,000 devices', () => {
+  const table = new SubscriptionTable()
+  const [even, odd] = [subscriber(1), subscriber(2)]
+  for (let device = 0; device < 200_000; device++) table.add(device % 2 === 0 ? even : odd, subscription(`device/${device}`))
+  assert.deepEqual(table.subscribers(), new Set([even, odd]))
+})

@@ -35,3 +35,19 @@ test('a subscription begins where its log stood, and at the first record of a lo
   for (const log of [0, 2, 8, 11, 199, 201]) assert.equal(beginIn(since, log), 0)
   assert.equal(beginIn([], 3), 0)
 })
+
+test('filters that find the same logs at the same places share one list, and others do not', async () => {
+  const store = new FakeShardStore()
+  const concerned = new ConcernedLogs(store)
+  const first = await concerned.register('a/+')
+  assert.equal(await concerned.register('b/+'), first)
+  const own = store.create('c/1')
+  assert.notEqual(await concerned.register('c/+'), first)
+  assert.deepEqual(
+    [concerned.of('b/+'), concerned.of('c/+')],
+    [
+      [DURABLE, PASSING],
+      [DURABLE, PASSING, own],
+    ],
+  )
+})

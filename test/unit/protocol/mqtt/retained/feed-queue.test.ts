@@ -32,6 +32,7 @@ function sessionWith(feedCount: number) {
       else {
         sent.push(feed.number)
         queue.remove(feed)
+        queue.proceed()
       }
     }
   }
@@ -65,4 +66,13 @@ it('with room for twenty messages at a time, ten times the filters take ten time
     return reads()
   }
   assert.ok(readsOf(20_000) < 11 * readsOf(2000))
+})
+
+it('feeds that are removed one after the other do not begin to read on their way out', () => {
+  const { queue, feeds, reads } = sessionWith(1000)
+  queue.resume()
+  for (const feed of feeds.slice(0, -1)) queue.remove(feed)
+  assert.equal(reads(), 64)
+  queue.proceed()
+  assert.equal(reads(), 65)
 })

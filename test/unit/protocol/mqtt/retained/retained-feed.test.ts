@@ -7,6 +7,7 @@ import type { RetainedReader, RetainedValue } from '#contract/client/meta-client
 import type { Subscription } from '#contract/record/session'
 import { FeedTurns } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
 import { RetainedFeed } from '../../../../../src/protocol/mqtt/retained/retained-feed.ts'
+import { TouchedTopics } from '../../../../../src/protocol/mqtt/retained/touched-topics.ts'
 
 const EMPTY = Buffer.alloc(0)
 /** A log that was created after the subscription had become live. */
@@ -191,4 +192,29 @@ it('D10: a feed that goes on leaves out what the session is owed from the logs s
     await settled()
     assert.deepEqual(client.got, storesQos0 ? ['before'] : ['before', 'away/fleeting'])
   }
+})
+
+it('a topic of which a message was sent live is left out by the feeds that were there then, and not by later ones', async () => {
+  const view = new View()
+  const touched = new TouchedTopics()
+  const clients = ['t/0001', 't/0002'].map((topic) => {
+    const client = new Client()
+    client.room = Number.POSITIVE_INFINITY
+    const feed = feedOf(view, client, new FeedTurns())
+    feed.watch(touched)
+    touched.touch(topic)
+    feed.resume()
+    return client
+  })
+  await settled()
+  while (view.asked.length > 0) await view.answer()
+  const missing = clients.map(({ got }) => TOPICS.filter((topic) => !got.includes(topic)))
+  assert.deepEqual(missing, [['t/0001', 't/0002'], ['t/0002']])
+})
+
+it('of topics without end the newest are remembered as sent live, and the oldest are forgotten', () => {
+  const touched = new TouchedTopics()
+  for (let at = 0; at < 200_000; at++) touched.touch(`t/${at}`)
+  const remembered = [0, 200_000 - 65_536, 199_999].map((at) => touched.isTouchedAfter(`t/${at}`, 0))
+  assert.deepEqual(remembered, [false, true, true])
 })

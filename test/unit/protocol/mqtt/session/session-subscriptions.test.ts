@@ -110,3 +110,11 @@ test('the claim on a topic looks at no subscription that does not match it, howe
   for (let at = 0; at < 2000; at++) assert.equal(subscriptions.claim(`meter/${at}/power`, LOG, 0)?.qos, 1)
   assert.ok(looks <= 2000, `${looks} looks`)
 })
+
+test('of many subscriptions, one is found while others with wildcards in the same places come, are replaced and go', () => {
+  const subscriptions = withAll(...Array.from({ length: 100 }, (_, at) => subscription(`exact/${at}`)))
+  for (const filter of ['a/+/x', 'b/+/x', 'b/+/x']) subscriptions.set(filter, subscription(filter))
+  for (const filter of ['b/+/x', 'b/+/x', 'c/+/x']) subscriptions.delete(filter)
+  const claimed = ['a/1/x', 'b/1/x', 'exact/7'].map((topic) => subscriptions.claim(topic, LOG, 0) !== undefined)
+  assert.deepEqual(claimed, [true, false, true])
+})
