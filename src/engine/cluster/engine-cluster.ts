@@ -84,6 +84,8 @@ export class EngineCluster {
   #timer: Timer | undefined
   /** Logs that were given their nodes here. */
   #placed = 0
+  /** The wait that calls of `subscribed` may still join. */
+  #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LogsHere) {
     const { node, boot, lives, client, server } = options
@@ -245,9 +247,23 @@ export class EngineCluster {
     }
   }
 
-  /** The same, and when the other nodes know what is wanted here, and this one knows of all logs that there were. */
-  async subscribed(logs: readonly LogId[]): Promise<void> {
-    await Promise.all([this.#replicas.catchUp(logs), this.passing.known(), this.#catalogue.catchUp([CATALOGUE])])
+  /**
+   * Resolves as `catchUp` does, when also the other nodes know what is wanted here, and this one knows of all logs that there were. Calls that come in one go share
+   * their wait: a session makes one for each of its filters.
+   */
+  subscribed(logs: readonly LogId[]): Promise<void> {
+    if (this.#subscribing === undefined) {
+      const all = new Set<LogId>()
+      this.#subscribing = { logs: all, done: this.#settleSubscribing(all) }
+    }
+    for (const log of logs) this.#subscribing.logs.add(log)
+    return this.#subscribing.done
+  }
+
+  async #settleSubscribing(logs: ReadonlySet<LogId>): Promise<void> {
+    await undefined
+    this.#subscribing = undefined
+    await Promise.all([this.#replicas.catchUp([...logs]), this.passing.known(), this.#catalogue.catchUp([CATALOGUE])])
   }
 
   /** Asks the leader of the log, whoever that is by then. Resolves with false when none has answered for a while: what is acknowledged is in the metadata all the same. */

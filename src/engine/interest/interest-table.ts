@@ -6,7 +6,8 @@ import { hasWildcard } from '#base/topic-filter'
 const ANSWERS_MAX = 65_536
 
 class FilterNode {
-  readonly children = new Map<string, FilterNode>()
+  /** Undefined at the end of most filters: an empty Map is larger than all else that a filter costs here. */
+  children: Map<string, FilterNode> | undefined = undefined
   /** Registrations of the filter that ends here. */
   count = 0
 }
@@ -31,6 +32,7 @@ export class InterestTable {
     }
     let node = this.#root
     for (const level of filter.split('/')) {
+      node.children ??= new Map()
       let child = node.children.get(level)
       if (child === undefined) {
         child = new FilterNode()
@@ -83,19 +85,19 @@ export class InterestTable {
   #matchesWildcard(topic: string): boolean {
     const levels = topic.split('/')
     if (!topic.startsWith('$')) return matchesBelow(this.#root, levels, 0)
-    const child = this.#root.children.get(levels[0] as string)
+    const child = this.#root.children?.get(levels[0] as string)
     return child !== undefined && matchesBelow(child, levels, 1)
   }
 }
 
 function matchesBelow(node: FilterNode, levels: readonly string[], at: number): boolean {
   // '#' also stands for the level above it [MQTT-4.7.1-2].
-  if ((node.children.get('#')?.count ?? 0) > 0) return true
+  if ((node.children?.get('#')?.count ?? 0) > 0) return true
   const level = levels[at]
   if (level === undefined) return node.count > 0
-  const one = node.children.get('+')
+  const one = node.children?.get('+')
   if (one !== undefined && matchesBelow(one, levels, at + 1)) return true
-  const literal = node.children.get(level)
+  const literal = node.children?.get(level)
   return literal !== undefined && matchesBelow(literal, levels, at + 1)
 }
 
@@ -106,9 +108,9 @@ function removeBelow(node: FilterNode, levels: readonly string[], at: number): '
     if (node.count === 0) return 'none'
     return --node.count === 0 ? 'last' : 'one'
   }
-  const child = node.children.get(level)
+  const child = node.children?.get(level)
   if (child === undefined) return 'none'
   const removal = removeBelow(child, levels, at + 1)
-  if (removal === 'last' && child.count === 0 && child.children.size === 0) node.children.delete(level)
+  if (removal === 'last' && child.count === 0 && (child.children?.size ?? 0) === 0) node.children?.delete(level)
   return removal
 }

@@ -59,7 +59,8 @@ export class SessionMachine implements Machine<SessionCommand> {
     const recordKey = this.#keys.session(command.key)
     reads.key(recordKey)
     if (command.kind === 'open') reads.key(this.#keys.sessionCounter)
-    if (command.kind === 'open' || command.kind === 'close' || command.kind === 'end') {
+    // A session that lasts keeps its subscriptions when it is closed, so they are not read: all commands of the group would wait for that.
+    if (command.kind === 'open' || command.kind === 'end' || (command.kind === 'close' && command.expirySeconds === 0)) {
       reads.items(this.#keys.subscriptions(command.key), { key: recordKey, itemsOf: subscriptionItems })
     }
   }
