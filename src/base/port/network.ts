@@ -46,6 +46,8 @@ export interface Channel {
   lend?(bytes: Buffer): boolean
   /** As `write` for each piece, but in one call of the system where it takes them. Only channels of TCP and TLS have it. */
   writeAll?(pieces: readonly Buffer[]): void
+  /** As `write` of both in one buffer, but `body` is not copied: many channels may wait with the same one. */
+  writeJoined?(head: Buffer, body: Buffer): void
   /** Bytes queued and not yet taken by the transport. */
   queuedBytes(): number
   /** Stops, or goes on, reading: back-pressure towards the peer. A chunk that is being taken apart may still be told. */

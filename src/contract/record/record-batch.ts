@@ -213,7 +213,10 @@ export const positionsAt = (view: DataView, at: number): number =>
 
 const damaged = (what: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `record batch: ${what}`)
 
-/** Steps over the records of a batch without allocating; its fields describe the current record. Reused across batches by `reset`. */
+/**
+ * Steps over the records of a batch without allocating; its fields describe the current record. Reused across batches by `reset`. It keeps the last one in memory, so
+ * nothing of which there are thousands, such as a session, should own a cursor.
+ */
 export class RecordCursor {
   #bytes: Buffer = EMPTY
   #view = NO_VIEW

@@ -47,7 +47,6 @@ export class SharedConsumer implements ShareConsumer {
   readonly #feed: ShareFeed
   /** By log. */
   readonly #followers = new Map<LogId, Follower>()
-  readonly #record = new RecordCursor()
   /** A log may not be live. */
   #behind = true
   #closed = false
@@ -195,7 +194,7 @@ export class SharedConsumer implements ShareConsumer {
     const batches = await source.catchUp.fetch(positions)
     if (this.#isOver(follower)) return false
     const taken = new Set<Position>()
-    const record = this.#record
+    const record = new RecordCursor()
     let hasRoom = true
     for (const batch of batches) {
       record.reset(batch)
@@ -229,7 +228,7 @@ export class SharedConsumer implements ShareConsumer {
     })
     if (this.#isOver(follower)) return false
     if (result.from > from) this.#sink.missed(log, from, result.from, result.lost ?? atMost(result.from - from))
-    const record = this.#record
+    const record = new RecordCursor()
     for (const batch of result.batches) {
       record.reset(batch)
       while (record.next()) {

@@ -73,8 +73,6 @@ export class Consumer {
   /** Those that are not live, whose turn it is to be read first. */
   readonly #behind = new LazySet<Follower>()
   #readings = 0
-  /** From the first time that it reads. */
-  #cursor: RecordCursor | undefined
   /** While it is behind. */
   #pages: Pages | undefined
   /** What went by while the client was away has not been counted yet. */
@@ -315,8 +313,7 @@ export class Consumer {
 
   /** False when the outlet had no room; the follower then stands at the record it refused. */
   #offerAll(follower: Follower, batch: RecordBatch): boolean {
-    this.#cursor ??= new RecordCursor()
-    const cursor = this.#cursor
+    const cursor = new RecordCursor()
     cursor.reset(batch)
     while (cursor.next()) {
       const { position } = cursor

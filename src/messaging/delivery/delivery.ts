@@ -9,6 +9,8 @@ import type { Route, SubscriptionTable } from './subscription-table.ts'
 
 /** Copies delivered at once in one turn of the loop, about. The first of each message is not counted: it costs less than reading the message did. */
 const TURN_COPIES_MAX = 65_536
+/** So many bytes of a message cost as much as one more copy. */
+const COPY_BYTES = 256
 /** The scratch array is let go when one batch made it large. */
 const ROUTES_KEPT = 1024
 
@@ -41,7 +43,8 @@ export class Delivery implements TailSink {
       else count += route.length
     }
     if (count > 0 || isWide) {
-      const isMuch = count > topics.length && this.#spend((batch.recordCount / topics.length) * (count - topics.length))
+      const weight = batch.recordCount + batch.bytes.length / COPY_BYTES
+      const isMuch = count > topics.length && this.#spend((weight / topics.length) * (count - topics.length))
       if (fanOut.size === 0 && !isWide && !isMuch) this.#deliver(log, batch, routes)
       else this.#deliverInTurns(log, batch, routes.slice(0, topics.length), isMuch ? 1 : widthMax)
     }

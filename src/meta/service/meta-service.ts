@@ -136,7 +136,7 @@ export class MetaService implements MetaClient, Component {
     const logDirectory = new LogDirectoryService(metadata, this.#catalogue, ports.crash)
     this.logDirectory = logDirectory
     this.#sessions = new SessionService(data, offset, this.#logger, gate, share, ports.crash)
-    this.#retained = new RetainedService(data, ports.crash)
+    this.#retained = new RetainedService(data, share, ports.crash)
     this.delayed = new DelayedService(data, gate)
     const sessionWatch = new StateWatchService(data, sessionTable(data.length), ports.crash)
     const delayedWatch = new StateWatchService(data, delayedTable(data.length), ports.crash)

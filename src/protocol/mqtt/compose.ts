@@ -11,6 +11,7 @@ import { type BrokerIdentity, EXPIRY_NEVER } from '#contract/record/session'
 import type { ShardStore } from '#messaging'
 import {
   encodeMessageProperties,
+  LargePayloads,
   OutgoingPublish,
   PACKET_SIZE_MAX,
   PropertyCursor,
@@ -111,6 +112,7 @@ export function composeBroker(
     propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
     outgoingPublish: new OutgoingPublish(),
     spareBuffers: new SpareBuffers(),
+    largePayloads: new LargePayloads(),
   }
   return { context, operation, cluster }
 }

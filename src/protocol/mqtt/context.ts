@@ -5,7 +5,7 @@ import type { Random } from '#base/port/random'
 import type { SharedParts } from '#broker'
 import type { ExpirySeconds } from '#contract/record/session'
 import type { OfflineLimit, ShardSequences } from '#messaging'
-import type { OutgoingPublish, PropertyCursor, ReaderLimits, SpareBuffers } from './codec/index.ts'
+import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits, SpareBuffers } from './codec/index.ts'
 import type { AwaySessions } from './presence/away-sessions.ts'
 import type { Membership } from './presence/membership.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
@@ -42,6 +42,7 @@ export interface BrokerContext extends SharedParts {
   /** Used again for every message that is sent. */
   readonly outgoingPublish: OutgoingPublish
   readonly spareBuffers: SpareBuffers
+  readonly largePayloads: LargePayloads
 }
 
 /** Every key carries a tenant; there is one so far. */

@@ -79,6 +79,12 @@ export class SocketChannel implements Channel {
     if (this.#output.queuedBytes > 0) this.#drainOwed = true
   }
 
+  writeJoined(head: Buffer, body: Buffer): void {
+    if (!this.#socket.writable) return
+    this.#output.writeTogether([head, body])
+    if (this.#output.queuedBytes > 0) this.#drainOwed = true
+  }
+
   queuedBytes(): number {
     return this.#output.queuedBytes
   }

@@ -42,6 +42,11 @@ export class SocketOutput {
 
   writeAll(buffers: readonly Buffer[]): void {
     this.#pieceBytes = BULK_PIECE_BYTES
+    this.writeTogether(buffers)
+  }
+
+  /** As `write` for each, but a piece may have parts of several. */
+  writeTogether(buffers: readonly Buffer[]): void {
     for (const bytes of buffers) {
       this.#waiting.push(bytes)
       this.#waitingBytes += bytes.length

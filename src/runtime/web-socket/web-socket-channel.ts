@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Channel, ChannelHandler, ClientCertificate, CloseReason, Transport } from '#base/port/network'
 import { SocketChannel } from '../socket/socket-channel.ts'
-import { CLOSE_CODE, closePayload, type FrameHandler, FrameReader, frameOf, OPCODE } from './web-socket-frame.ts'
+import { binaryFrameHead, CLOSE_CODE, closePayload, type FrameHandler, FrameReader, frameOf, OPCODE } from './web-socket-frame.ts'
 
 /** How long a peer may take to close its socket after the goodbye. */
 const CLOSE_MS_MAX = 2_000
@@ -62,6 +62,13 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
 
   write(bytes: Buffer): void {
     if (!this.#isClosing) this.#writeFrame(OPCODE.binary, bytes)
+  }
+
+  /** In one frame: not every client puts a packet together from several. */
+  writeJoined(head: Buffer, body: Buffer): void {
+    if (this.#isClosing) return
+    this.#below.write(Buffer.concat([binaryFrameHead(head.length + body.length), head]))
+    this.#below.write(body)
   }
 
   queuedBytes(): number {

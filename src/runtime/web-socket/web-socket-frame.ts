@@ -79,3 +79,13 @@ export function closePayload(code: number): Buffer {
 /** Head and payload, to be written one after the other. The payload is not copied. */
 export const frameOf = (opcode: number, payload: Buffer): readonly Buffer[] =>
   Sender.frame(payload, { fin: true, opcode, mask: false, readOnly: true, rsv1: false })
+
+/** What comes before so many bytes in a binary frame of a server, for a payload that is not in one buffer (RFC 6455, 5.2). */
+export function binaryFrameHead(length: number): Buffer {
+  const first = 0x80 | OPCODE.binary
+  if (length < 126) return Buffer.of(first, length)
+  if (length <= 0xffff) return Buffer.of(first, 126, length >>> 8, length)
+  const head = Buffer.of(first, 127, 0, 0, 0, 0, 0, 0, 0, 0)
+  head.writeUInt32BE(length, 6)
+  return head
+}

@@ -2,10 +2,11 @@
 // Subscribers that do not read what is sent to them: they cost a cursor and not memory (D5), they get at QoS 1 everything when they
 // read again, and nobody waits for them.
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { generate } from 'mqtt-packet'
 import { Bystander } from '../bystander.ts'
-import { GarbageCollection, metric, residentKiB } from '../process-figures.ts'
+import { GarbageCollection, metric, residentKiB, untilMetric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -189,4 +190,32 @@ test('a client that subscribes, reads nothing and comes back again and again doe
   context.diagnostic(`20 visits in ${tookMs.toFixed(0)} ms: ${bystander.rounds - roundsBefore} rounds of others, ${bursts} bursts flooded`)
   context.diagnostic(await bystander.stop())
   assert.equal(await server.stop(), 0)
+})
+
+test('D-578 slow devices wait with one copy of a large message, whether it comes live, from the log or as a retained one', {
+  timeout: TIMEOUT_MS,
+}, async (context) => {
+  const { server, assertLittleHeld } = await serve(context)
+  const image = randomBytes(8 * KIB * KIB)
+  const names = (kind: string): readonly string[] => Array.from({ length: 8 }, (_, at) => `${kind}-${at}`)
+  const devices: RawClient[] = []
+  for (const name of names('live')) devices.push(await subscribeDeaf(server.port, name, 'image', 1, true))
+  for (const name of names('away')) await subscribeAndLeave(server.port, name, 'image')
+  const sentBefore = await metric(server, 'robustmq_bytes_sent_total')
+  const { client: publisher } = await RawClient.connect(server.port, 'publisher')
+  publisher.send({ cmd: 'publish', topic: 'image', payload: image, qos: 1, messageId: 1, dup: false, retain: true })
+  await publisher.next('puback')
+  for (const name of names('away')) {
+    const { client } = await RawClient.connect(server.port, name, { clean: false })
+    client.stopReading()
+    devices.push(client)
+  }
+  for (const name of names('late')) devices.push(await subscribeDeaf(server.port, name, 'image', 1, true))
+  await untilMetric(server, 'robustmq_bytes_sent_total', (bytes) => bytes - sentBefore >= devices.length * image.length)
+  await assertLittleHeld()
+  for (const device of devices) {
+    device.startReading()
+    assert.ok(image.equals((await device.next('publish')).payload as Buffer))
+    device.destroy()
+  }
 })

@@ -85,7 +85,6 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   readonly #loose = new Set<string>()
   readonly #held = new Map<number, readonly HeldRecord[]>()
   readonly #watches = new Set<{ readonly session: SessionEpoch; isOver: boolean }>()
-  readonly #record = new RecordCursor()
 
   constructor(number: number, shared: SharedFilter, around: GroupSurroundings) {
     this.number = number
@@ -288,12 +287,13 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   resume(): void {
     this.#desk?.resume()
     for (const seat of this.#waiting) {
+      const record = new RecordCursor()
       let sent = 0
       for (; sent < seat.waiting.length; sent++) {
         const { log, batch } = seat.waiting[sent] as Waiting
-        this.#record.reset(batch)
-        this.#record.next()
-        if (!this.#offer(seat, log, batch, this.#record)) break
+        record.reset(batch)
+        record.next()
+        if (!this.#offer(seat, log, batch, record)) break
       }
       seat.waiting.splice(0, sent)
       if (seat.waiting.length === 0) this.#waiting.delete(seat)

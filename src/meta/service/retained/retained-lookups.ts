@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the retained messages of single topics in one group. Most filters have no wildcard, and a fleet that connects brings thousands at once: those that
-// wait share their trips to the store. Heads are read first, since they tell how many bodies may be in memory together.
+// wait share their trips to the store, and the message of a topic that several want. Heads are read first, since they tell how many bodies may be in memory together.
 import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { RetainedValue } from '#contract/client/meta-client'
 import { type GroupKeys, TENANT_DEFAULT } from '../../codec/key.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
@@ -19,13 +20,21 @@ interface Lookup {
   readonly reject: (error: unknown) => void
 }
 
+/** The lookups of one topic. */
+interface Wanted {
+  readonly topic: string
+  readonly lookups: Lookup[]
+}
+
 export class RetainedLookups {
   readonly #kv: Pick<StateReads, 'getMany'>
   readonly #keys: GroupKeys
+  readonly #share: LoopShare
   readonly #waiting = new Ring<Lookup>()
   #isReading = false
 
-  constructor(kv: Pick<StateReads, 'getMany'>, keys: GroupKeys) {
+  constructor(kv: Pick<StateReads, 'getMany'>, keys: GroupKeys, share: LoopShare) {
+    this.#share = share
     this.#kv = kv
     this.#keys = keys
   }
@@ -53,16 +62,17 @@ export class RetainedLookups {
   }
 
   async #answer(lookups: readonly Lookup[]): Promise<void> {
-    const heads = await this.#kv.getMany(lookups.map(({ topic }) => this.#keys.retainedHead(TENANT_DEFAULT, topic)))
-    const found: Lookup[] = []
+    const all = byTopic(lookups)
+    const heads = await this.#kv.getMany(all.map(({ topic }) => this.#keys.retainedHead(TENANT_DEFAULT, topic)))
+    const found: Wanted[] = []
     let bytes = 0
-    for (const [at, lookup] of lookups.entries()) {
+    for (const [at, wanted] of all.entries()) {
       const head = heads[at] && decodeHead(heads[at])
       if (head === undefined || head.removed) {
-        lookup.resolve(undefined)
+        for (const { resolve } of wanted.lookups) resolve(undefined)
         continue
       }
-      found.push(lookup)
+      found.push(wanted)
       bytes += head.sizeBytes
       if (bytes < READ_BYTES) continue
       await this.#answerFound(found.splice(0))
@@ -72,8 +82,31 @@ export class RetainedLookups {
   }
 
   /** A message may have been removed since its head was read. */
-  async #answerFound(lookups: readonly Lookup[]): Promise<void> {
-    const bodies = await this.#kv.getMany(lookups.map(({ topic }) => this.#keys.retainedBody(TENANT_DEFAULT, topic)))
-    for (const [at, { topic, resolve }] of lookups.entries()) resolve(bodies[at] && decodeBody(topic, bodies[at]))
+  async #answerFound(found: readonly Wanted[]): Promise<void> {
+    const bodies = await this.#kv.getMany(found.map(({ topic }) => this.#keys.retainedBody(TENANT_DEFAULT, topic)))
+    let bytes = 0
+    for (const [at, { topic, lookups }] of found.entries()) {
+      const value = bodies[at] && decodeBody(topic, bodies[at])
+      for (const { resolve } of lookups) {
+        // Each sends the message as soon as it has it.
+        if (bytes >= READ_BYTES) {
+          bytes = 0
+          await this.#share.enter()
+        }
+        bytes += value?.payload.length ?? 0
+        resolve(value)
+      }
+    }
   }
+}
+
+function byTopic(lookups: readonly Lookup[]): readonly Wanted[] {
+  const wanted = new Map<string, Wanted>()
+  for (const lookup of lookups) {
+    const { topic } = lookup
+    const others = wanted.get(topic)
+    if (others === undefined) wanted.set(topic, { topic, lookups: [lookup] })
+    else others.lookups.push(lookup)
+  }
+  return [...wanted.values()]
 }

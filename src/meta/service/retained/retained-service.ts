@@ -2,6 +2,7 @@
 // The retained view over all data groups. A topic lies in the group that it hashes to; a wildcard asks them all and merges by topic.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
+import type { LoopShare } from '#base/pace/loop-share'
 import { SharedCall } from '#base/pace/shared-call'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
@@ -52,12 +53,12 @@ export class RetainedService {
   readonly #barriers: readonly SharedCall<void>[]
   readonly #lookups: readonly RetainedLookups[]
 
-  constructor(groups: readonly GroupClient[], crash: (reason: Error) => void) {
+  constructor(groups: readonly GroupClient[], share: LoopShare, crash: (reason: Error) => void) {
     this.#groups = groups
     this.#counts = groups.map((group) => new AppliedCount(group, group.keys.retainedCount, crash))
     this.#bytes = groups.map((group) => new AppliedCount(group, group.keys.retainedBytes, crash))
     this.#barriers = groups.map((group) => new SharedCall(() => group.barrier()))
-    this.#lookups = groups.map(({ kv, keys }) => new RetainedLookups(kv, keys))
+    this.#lookups = groups.map(({ kv, keys }) => new RetainedLookups(kv, keys, share))
   }
 
   async start(): Promise<void> {

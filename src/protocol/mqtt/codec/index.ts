@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The MQTT codec: bytes to values and back. No session, no clock.
+
+export { LARGE_PAYLOAD_BYTES_MIN, LargePayloads, QueuedPayloads } from './large-payloads.ts'
 export { decodeMessageProperties, encodeMessageProperties } from './message-properties.ts'
 export {
   type AckType,
@@ -37,4 +39,4 @@ export {
 } from './reply.ts'
 export { SpareBuffers } from './spare-buffers.ts'
 export { traceparentIn, withTraceparent } from './trace-property.ts'
-export { type EncodedPublish, encodePublish, OutgoingPublish, PacketWriter } from './writer.ts'
+export { type EncodedPublish, encodePublish, encodePublishHead, OutgoingPublish, PacketWriter } from './writer.ts'

@@ -175,6 +175,17 @@ export function encodePublish(version: ProtocolVersion, publish: OutgoingPublish
   return { bytes, packetIdAt: publish.qos === 0 ? 0 : headerSize + 2 + publish.topicEnd - publish.topicStart }
 }
 
+/** All of a PUBLISH that comes before its payload. Undefined when the packet is larger than `sizeMax`, or than any packet can be. */
+export function encodePublishHead(version: ProtocolVersion, publish: OutgoingPublish, sizeMax: number): Buffer | undefined {
+  const properties = version === 5 ? propertiesLength(publish) : -1
+  const length = remainingLength(publish, properties)
+  const size = 1 + variableIntegerSize(length) + length
+  if (size > sizeMax || length > VARIABLE_INTEGER_MAX) return undefined
+  const bytes = Buffer.allocUnsafe(size - (publish.payloadEnd - publish.payloadStart))
+  writeHead(bytes, 0, publish, length, properties, undefined)
+  return bytes
+}
+
 /** Length of the properties without their own length. */
 function propertiesLength(publish: OutgoingPublish): number {
   let length = publish.headersEnd - publish.headersStart
@@ -200,7 +211,20 @@ function writePublish(
   properties: number,
   copier?: ByteCopier,
 ): number {
-  const { topicBytes, topicStart, topicEnd, qos, payload, payloadStart, payloadEnd } = publish
+  const { payload, payloadStart, payloadEnd } = publish
+  const at = writeHead(bytes, from, publish, length, properties, copier)
+  return copier?.copy(bytes, at, payload, payloadStart, payloadEnd) ?? copyBytes(bytes, at, payload, payloadStart, payloadEnd)
+}
+
+function writeHead(
+  bytes: Buffer,
+  from: number,
+  publish: OutgoingPublish,
+  length: number,
+  properties: number,
+  copier: ByteCopier | undefined,
+): number {
+  const { topicBytes, topicStart, topicEnd, qos } = publish
   let at = from
   bytes[at++] = (PACKET.publish << 4) | (publish.dup ? 0x08 : 0) | (qos << 1) | (publish.retain ? 0x01 : 0)
   at = writeVariableInteger(bytes, length, at)
@@ -213,7 +237,7 @@ function writePublish(
   }
   if (properties === 0) bytes[at++] = 0
   else if (properties > 0) at = writeProperties(bytes, at, publish, properties)
-  return copier?.copy(bytes, at, payload, payloadStart, payloadEnd) ?? copyBytes(bytes, at, payload, payloadStart, payloadEnd)
+  return at
 }
 
 function writeProperties(bytes: Buffer, from: number, publish: OutgoingPublish, length: number): number {

@@ -10,14 +10,17 @@ import {
   encodeConnack,
   encodeDisconnect,
   encodePublish,
+  encodePublishHead,
   encodeSuback,
   encodeUnsuback,
   isFailure,
+  LARGE_PAYLOAD_BYTES_MIN,
   type OutgoingPublish,
   PACKET,
   PACKET_SIZE_UNLIMITED,
   PacketWriter,
   type ProtocolVersion,
+  QueuedPayloads,
 } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'
 import type { Link } from '../session/link.ts'
@@ -67,6 +70,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   #wantsReasons = false
   #waiting = false
   #aliases: OutboundAliases | undefined
+  /** From the first large message on. */
+  #payloads: QueuedPayloads | undefined
   #finished = false
   /** Bytes that the transport had not taken at the last flush. */
   #queuedBytes = 0
@@ -142,16 +147,41 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   ): boolean {
     const publish = this.#fromRecord(batch, cursor, qos, packetId, duplicate, retain, identifiers, offset)
     if (this.#queuedBytes > ROOMY_BYTES_MAX && !this.#slow) this.#context.backpressure.relieve(this, cursor.publisher)
-    // The buffer of a turn is not grown for large messages: each step would be a copy, and the old one garbage.
-    const size = HEAD_BYTES + publish.topicEnd - publish.topicStart + cursor.end - cursor.headersStart
-    if (this.#writer.size + size > TURN_BYTES_MAX) this.#hand()
     const aliases = this.#aliases
     aliases?.apply(publish, batch.topics[cursor.topic] as string)
-    if (!this.#writer.publish(this.#version, publish, this.#sizeMax)) return this.#tooLarge()
+    if (!this.#send(publish)) return false
     aliases?.sent()
-    this.#context.metrics.messagesSent.add(qos, publish.payloadEnd - publish.payloadStart)
+    return true
+  }
+
+  sendRetained(message: RetainedMessage, qos: number, packetId: number, identifiers: readonly number[]): boolean {
+    return this.#send(this.#fromRetained(message, qos, packetId, identifiers))
+  }
+
+  #send(publish: OutgoingPublish): boolean {
+    const payloadBytes = publish.payloadEnd - publish.payloadStart
+    // The buffer of a turn is not grown for large messages: each step would be a copy, and the old one garbage.
+    const size = HEAD_BYTES + publish.topicEnd - publish.topicStart + publish.headersEnd - publish.headersStart + payloadBytes
+    if (this.#writer.size + size > TURN_BYTES_MAX) this.#hand()
+    const isLarge = payloadBytes >= LARGE_PAYLOAD_BYTES_MIN
+    if (!(isLarge ? this.#sendLarge(publish) : this.#writer.publish(this.#version, publish, this.#sizeMax))) return this.#tooLarge()
+    this.#context.metrics.messagesSent.add(publish.qos, payloadBytes)
     this.#messages++
     this.#schedule()
+    return true
+  }
+
+  /** Writes past the buffer of the turn, which must be empty, and without a copy of the payload. Who traces packets needs them in one piece. */
+  #sendLarge(publish: OutgoingPublish): boolean {
+    if (this.#channel.writeJoined === undefined || this.tap !== undefined || this.#finished)
+      return this.#writer.publish(this.#version, publish, this.#sizeMax)
+    const head = encodePublishHead(this.#version, publish, this.#sizeMax)
+    if (head === undefined) return false
+    const payload = publish.payload.subarray(publish.payloadStart, publish.payloadEnd)
+    const size = head.length + payload.length
+    this.#payloads ??= new QueuedPayloads(this.#context.largePayloads)
+    this.#channel.writeJoined(head, this.#payloads.add(payload, this.#handedBytes + size))
+    this.#handed(size)
     return true
   }
 
@@ -169,6 +199,15 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   }
 
   encodeRetained(message: RetainedMessage, qos: number, packetId: number, identifiers: readonly number[]): Buffer | undefined {
+    return this.#encode(this.#fromRetained(message, qos, packetId, identifiers))
+  }
+
+  sendBytes(bytes: Buffer): void {
+    this.#writer.append(bytes)
+    this.#schedule()
+  }
+
+  #fromRetained(message: RetainedMessage, qos: number, packetId: number, identifiers: readonly number[]): OutgoingPublish {
     const publish = this.#context.outgoingPublish
     publish.topic = Buffer.from(message.topic)
     publish.qos = qos
@@ -185,12 +224,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     publish.payload = message.payload
     publish.payloadStart = 0
     publish.payloadEnd = message.payload.length
-    return this.#encode(publish)
-  }
-
-  sendBytes(bytes: Buffer): void {
-    this.#writer.append(bytes)
-    this.#schedule()
+    return publish
   }
 
   #fromRecord(
@@ -329,11 +363,16 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     const { memory } = this.#writer
     const bytes = this.#writer.take()
     if (this.tap !== undefined) this.tap(bytes)
-    this.#context.metrics.bytesSent.add(bytes.length)
-    this.#traffic.sent(bytes.length)
-    this.#handedBytes += bytes.length
     if (this.#channel.lend === undefined) this.#channel.write(bytes)
     else if (this.#channel.lend(bytes)) this.#context.spareBuffers.give(memory)
+    this.#handed(bytes.length)
+  }
+
+  /** So many bytes were given to the transport. */
+  #handed(bytes: number): void {
+    this.#context.metrics.bytesSent.add(bytes)
+    this.#traffic.sent(bytes)
+    this.#handedBytes += bytes
     this.#setQueued(this.#channel.queuedBytes())
     if (this.#queuedBytes > ROOMY_BYTES_MAX) this.#context.stalls.watch(this)
   }
@@ -343,6 +382,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     const counted = this.#finished ? 0 : bytes
     if (counted !== this.#queuedBytes) this.#context.output.change(counted - this.#queuedBytes)
     this.#queuedBytes = counted
+    this.#payloads?.left(this.#handedBytes - counted)
   }
 
   get total(): { readonly messages: number; readonly bytes: number } {

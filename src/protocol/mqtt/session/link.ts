@@ -34,6 +34,8 @@ export interface Link {
     identifiers: readonly number[],
     offset?: number,
   ): Buffer | undefined
+  /** As `sendRecord`, for a retained message. */
+  sendRetained(message: RetainedMessage, qos: number, packetId: number, identifiers: readonly number[]): boolean
   encodeRetained(message: RetainedMessage, qos: number, packetId: number, identifiers: readonly number[]): Buffer | undefined
   /** Bytes of PUBACK, PUBREC, PUBREL or PUBCOMP. */
   encodeAck(type: number, packetId: number, reasonCode: number): Buffer

@@ -189,13 +189,19 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (!this.link.roomy || (qos > 0 && (this.outbound.full || this.#resends?.pending === true))) return false
     const packetId = qos === 0 ? 0 : this.outbound.push(value.log, value.position, qos as 1 | 2, 0, true)
     const identifiers = subscription.identifier === 0 ? NO_IDENTIFIERS : [subscription.identifier]
-    const bytes = this.link.encodeRetained(value, qos, packetId, identifiers)
-    if (bytes === undefined) {
-      if (qos > 0) this.outbound.finish(packetId)
-      return true
-    }
-    this.#release(bytes, qos)
+    if (!this.#sendRetained(value, qos, packetId, identifiers) && qos > 0) this.outbound.finish(packetId)
     return true
+  }
+
+  /** False when it is too large for the client. */
+  #sendRetained(value: RetainedValue, qos: number, packetId: number, identifiers: readonly number[]): boolean {
+    if (!this.#mustWait(qos)) {
+      if (qos === 1 && this.persistent) this.context.saver.mark(this)
+      return this.link.sendRetained(value, qos, packetId, identifiers)
+    }
+    const bytes = this.link.encodeRetained(value, qos, packetId, identifiers)
+    if (bytes !== undefined) this.#hold(bytes, qos, 0)
+    return bytes !== undefined
   }
 
   #takesQos0(): boolean {
@@ -233,14 +239,6 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (qos === 1 && this.persistent) this.context.saver.mark(this)
     if (qos === 2) this.held.add(bytes, packetId)
     else this.held.addBehind(bytes, packetId)
-  }
-
-  #release(bytes: Buffer, qos: number): void {
-    if (this.#mustWait(qos)) this.#hold(bytes, qos, 0)
-    else {
-      if (qos === 1 && this.persistent) this.context.saver.mark(this)
-      this.link.sendBytes(bytes)
-    }
   }
 
   /** There is state that must be committed before packets that rest on it leave: the session's own, or that of groups it has a seat in. */

@@ -154,6 +154,17 @@ test('however many messages one subscriber gets in a turn, it gets them at once:
   assert.deepEqual([only.heard.length, late.size], [100_000, 0])
 })
 
+test('a large message is delivered in turns to so few subscribers that they get a small one at once', () => {
+  const { store, listeners, endTurns } = setUp(WIDTH)
+  const counts = (): readonly number[] => listeners.map(({ heard }) => heard.length)
+  store.store(PASSING, batchOf('crowd', ['small'], 0))
+  assert.deepEqual(counts(), [1, 1, 1])
+  store.store(PASSING, batchOf('crowd', ['x'.repeat(10_000_000)], 0))
+  assert.deepEqual(counts(), [1, 1, 1])
+  endTurns()
+  assert.deepEqual(counts(), [2, 2, 2])
+})
+
 test('a publisher that is faster than the fan-out rests while too much waits, others go on, and everything arrives', () => {
   const bytesMax = 2000
   const { clock, store, late, listeners, endTurns } = setUp(100, bytesMax)

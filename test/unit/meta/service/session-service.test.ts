@@ -456,6 +456,15 @@ describe('subscriptions', () => {
     assert.ok(current.epoch > session.epoch)
   })
 
+  it('are not read when a session that lasts is closed', async () => {
+    const { service, kv } = await createMetaNode()
+    const { session } = await service.openSession(opening('c'))
+    await service.subscribe(client('c'), session.epoch, [subscription('a')])
+    await service.closeSession({ ...client('c'), epoch: session.epoch, nowMs: NOW_MS, expirySeconds: 60, keepWill: false })
+    assert.equal(kv.scans, 0)
+    assert.deepEqual((await service.openSession(opening('c'))).subscriptions, [subscription('a')])
+  })
+
   it('written in the same turn as the takeover are seen by it', async () => {
     const { service } = await createMetaNode()
     const { session } = await service.openSession(opening('c'))

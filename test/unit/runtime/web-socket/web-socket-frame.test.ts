@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { type FrameHandler, FrameReader, frameOf, OPCODE } from '../../../../src/runtime/web-socket/web-socket-frame.ts'
+import { binaryFrameHead, type FrameHandler, FrameReader, frameOf, OPCODE } from '../../../../src/runtime/web-socket/web-socket-frame.ts'
 
 class Recorder implements FrameHandler {
   readonly reader = new FrameReader(this, 4_096)
@@ -86,4 +86,9 @@ test('any bytes are told the same in one piece and in many, with at most one end
     }),
     { numRuns: 2_000 },
   )
+})
+
+test('the head for a payload in several buffers is the one that ws writes, at every size of the length', () => {
+  for (const length of [0, 125, 126, 65_535, 65_536, 20_000_000])
+    assert.deepEqual(binaryFrameHead(length), frameOf(OPCODE.binary, Buffer.allocUnsafe(length))[0], String(length))
 })

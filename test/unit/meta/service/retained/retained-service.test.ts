@@ -379,6 +379,18 @@ describe('filters without a wildcard', () => {
     assert.ok(Math.max(...counted.readBytes) < 400_000)
   })
 
+  it('of one topic share one read of its message', async () => {
+    const { service, counted, count } = await countingNode()
+    await service.retain([retainedWrite('image', 1, 'x'.repeat(300_000))])
+    count()
+    const found = await Promise.all(Array.from({ length: 5 }, () => read(service, 'image')))
+    assert.deepEqual(
+      found.map(([value]) => value?.payload.length),
+      Array(5).fill(300_000),
+    )
+    assert.equal(counted.readBytes.filter((bytes) => bytes >= 300_000).length, 1)
+  })
+
   it('all fail with a read that fails, and later ones are answered', async () => {
     const { service, kv } = await createMetaNode()
     await service.retain([retainedWrite('a', 1, 'one')])

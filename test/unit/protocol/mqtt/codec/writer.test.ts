@@ -3,7 +3,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type IPublishPacket, type Packet, parser } from 'mqtt-packet'
-import { encodePublish, OutgoingPublish, PacketWriter, type ProtocolVersion } from '../../../../../src/protocol/mqtt/codec/index.ts'
+import {
+  encodePublish,
+  encodePublishHead,
+  OutgoingPublish,
+  PacketWriter,
+  type ProtocolVersion,
+} from '../../../../../src/protocol/mqtt/codec/index.ts'
 import { bytesOf, text } from './recorder.ts'
 
 const UNLIMITED = 0xffff_ffff
@@ -184,5 +190,15 @@ test('Acknowledgements: two bytes for success, a reason in 5 only', () => {
     const bytes = writer.take()
     assert.equal(bytes.toString('hex'), `${first[type]}030102${reasonCode.toString(16)}`)
     assert.equal((parsed(5, bytes)[0] as { reasonCode?: number }).reasonCode, reasonCode)
+  }
+})
+
+test('The head of a PUBLISH and its payload are the packet, unless that is larger than the client takes', () => {
+  const content = Buffer.alloc(20_000, 'x')
+  const publish = outgoing({ qos: 1, packetId: 9, identifiers: [3], headers, headersEnd: headers.length, ...payload(content) })
+  for (const version of [4, 5] as const) {
+    const whole = encodePublish(version, publish)?.bytes as Buffer
+    assert.deepEqual(Buffer.concat([encodePublishHead(version, publish, whole.length) as Buffer, content]), whole)
+    assert.equal(encodePublishHead(version, publish, whole.length - 1), undefined)
   }
 })
