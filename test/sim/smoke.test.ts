@@ -10,6 +10,7 @@ const SEEDS = 5
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [1, 'a retained message in flight keeps RETAIN when it is sent again to the watcher'],
   [5, 'a retained message in flight keeps RETAIN when it is sent again to a client that was away'],
+  [7587, 'a delayed message that comes due while its session ends is published once, though its removal fails'],
 ]
 
 /** With a shared group. Each of these seeds has found a mistake: of the node, of the simulator, or one that was made on purpose. */

@@ -25,7 +25,9 @@ export class DelayedReceipts {
   readonly #begun = new Map<number, Set<number>>()
   /** The publishers of these messages, by id. */
   readonly #publishers = new Map<number, number>()
+  /** Calls of `forget` that wait for messages, and those that have got past that. */
   #forgetting: Forgetting[] = []
+  readonly #underWay = new Set<{ readonly publishers: readonly number[]; readonly ended: Promise<void> }>()
 
   constructor(meta: Pick<DelayedClient, 'receipts' | 'receiptsOf' | 'release' | 'forget'>) {
     this.#meta = meta
@@ -77,15 +79,35 @@ export class DelayedReceipts {
     this.#packetIds.get(receipt.publisher)?.delete(receipt.packetId)
   }
 
-  /** Waits for messages that are being published: until they are out of meta, their sequences keep them from coming twice. */
-  async forget(publishers: readonly number[]): Promise<void> {
-    if (publishers.some((publisher) => this.#begun.has(publisher))) {
+  /**
+   * Forgets the packet ids of these publishers, and calls `forgetSequences`. Waits for messages that are being published: until they are out of meta, their sequences
+   * keep them from coming twice.
+   */
+  async forget(publishers: readonly number[], forgetSequences?: () => Promise<void>): Promise<void> {
+    while (publishers.some((publisher) => this.#begun.has(publisher))) {
       await new Promise<void>((proceed, fail) => this.#forgetting.push({ publishers, proceed, fail }))
     }
+    const work = this.#forgetPacketIds(publishers).then(forgetSequences)
+    const underWay = { publishers, ended: work.catch(() => undefined) }
+    this.#underWay.add(underWay)
+    try {
+      await work
+    } finally {
+      this.#underWay.delete(underWay)
+    }
+  }
+
+  async #forgetPacketIds(publishers: readonly number[]): Promise<void> {
     const known = publishers.filter((publisher) => this.#packetIds.has(publisher))
     if (known.length === 0) return
     await this.#meta.forget(known)
     for (const publisher of known) this.#packetIds.delete(publisher)
+  }
+
+  /** The end of a `forget` of any of these publishers; undefined when none is under way. No message of theirs may begin before it: it would take the new sequence too. */
+  forgetUnderWay(publishers: ReadonlySet<number>): Promise<void> | undefined {
+    for (const one of this.#underWay) if (one.publishers.some((publisher) => publishers.has(publisher))) return one.ended
+    return undefined
   }
 
   /** A message is about to be published. Once more after a failure changes nothing. */

@@ -213,9 +213,9 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     return this.#watch === undefined ? this.#receipts.of(publisher) : this.#receipts.ofAll(publisher)
   }
 
-  /** The sessions of these publishers have ended. Resolves when nothing of theirs is half published, so that its sequences may be forgotten too. */
-  forget(publishers: readonly number[]): Promise<void> {
-    return this.#receipts.forget(publishers)
+  /** The sessions of these publishers have ended. `forgetSequences` runs while no message of theirs is half published here. */
+  forget(publishers: readonly number[], forgetSequences?: () => Promise<void>): Promise<void> {
+    return this.#receipts.forget(publishers, forgetSequences)
   }
 
   /** What waits, in the order of its time, in pages. */
@@ -375,6 +375,8 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     const lasting = allowed.filter(({ message }) => message.qos > 0)
     const taken = fleeting.length === 0 ? [] : await this.#meta.take(fleeting.map(({ key }) => key))
     const isCancelled = new Set(fleeting.filter((_, at) => taken[at] !== true))
+    const publishers = new Set(lasting.map(({ message }) => message.publisher))
+    for (let end = this.#receipts.forgetUnderWay(publishers); end !== undefined; end = this.#receipts.forgetUnderWay(publishers)) await end
     for (const { key, message } of lasting) this.#receipts.begin(message.publisher, key.id)
     const logs = await this.#appendAll(allowed.filter((message) => !isCancelled.has(message)))
     if (lasting.length === 0) return

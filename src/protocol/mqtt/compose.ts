@@ -91,7 +91,7 @@ export function composeBroker(
     security.mayPublishLater('will', { ...will, clientId }),
   )
   // The sequences of a session outlive it as long as a message of its is being published under one.
-  const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids).then(() => remembered.forget(uids)) }
+  const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => remembered.forget(uids)) }
   const tellExpired: BrokerEvents['tell'] = (...event) => {
     shared.metrics.sessionsExpired.add(1)
     events.tell(...event)

@@ -204,6 +204,27 @@ test('a session is forgotten only when no message of it is half published', asyn
   await forgetting
 })
 
+test('a message that comes due while the sequences of its session are being forgotten is published after that', async () => {
+  const { node, store, delayed, accept, pass } = await setUp()
+  await delayed.start(async () => [])
+  await accept('a', 1)
+  let finish = (): void => assert.fail('the sequences are being forgotten by now')
+  const forgetting = delayed.forget([7], () => {
+    return new Promise((resolve) => {
+      finish = resolve
+    })
+  })
+  await pass(1)
+  assert.equal(store.appends.length, 0)
+  finish()
+  await forgetting
+  await node.idle()
+  assert.deepEqual(
+    (await commitAll(store, node)).map(({ text }) => text),
+    ['a'],
+  )
+})
+
 test('limits: a delay too long, one message too many', async () => {
   const { delayed, outcomes, accept } = await setUp(undefined, { delayedMax: 10_000, delayedMessagesMax: 2 })
   await delayed.start(async () => [])
