@@ -173,7 +173,9 @@ export class GuestGroup {
       seat = new GuestSeat(about, this, outlet, this.#held)
       this.#seats.set(about.seat, seat)
       const kept = this.#shares.returnedTo(this.group, about.uid)
-      for (const { log, position, qos: heldQos } of held) {
+      // Until the node has settled, it tells of connections from before it joined. A later one has only what its session has saved.
+      const own = this.#isSettled ? held : this.#knownOf(held, [...kept, ...this.#moved.withSession(about.uid)])
+      for (const { log, position, qos: heldQos } of own) {
         this.#earlier.take(log, position)
         this.#held.take(log, position)
         seat.take(log, position, heldQos)
@@ -218,13 +220,26 @@ export class GuestGroup {
       this.#letGo(uid, records)
       return
     }
-    for (const { log, position } of records) this.#forget(log, position)
-    this.group.hold(uid, records)
+    const known = this.#knownOf(records)
+    for (const { log, position } of known) this.#forget(log, position)
+    this.group.hold(uid, known)
   }
 
-  /** The node tells what a member had that has moved. What it is not known to have was taken from it while it was out of reach, and may be with others. */
+  /**
+   * Those of the records that the node is known to have, or that were `kept` for its member. The others were taken from it while it was out of reach and may be with other
+   * members: counted as this node's, they would be handed out once more when its session turns out not to have them.
+   */
+  #knownOf(records: readonly HeldRecord[], kept = NO_RECORDS): readonly HeldRecord[] {
+    const own = new HeldTable<Holder>()
+    for (const record of kept) own.set(record.log, record.position, record)
+    return records.filter(
+      ({ log, position }) => this.#held.has(log, position) || this.#earlier.has(log, position) || own.has(log, position),
+    )
+  }
+
+  /** The node tells what a member had that has moved. */
   #letGo(uid: number, records: readonly HeldRecord[]): void {
-    const known = records.filter(({ log, position }) => this.#held.has(log, position) || this.#earlier.has(log, position))
+    const known = this.#knownOf(records)
     for (const { log, position } of known) this.#forget(log, position)
     this.#moved.handBack(uid, known)
   }

@@ -107,3 +107,45 @@ suite('a node that stood still has no QoS 2 message handed out again', { timeout
     await checkGotOnce()
   })
 })
+
+for (const isClosed of [false, true]) {
+  const when = isClosed ? 'after' : 'before'
+
+  test(`nor when it was silent at a takeover, and joins ${when} it has closed the connection`, { timeout: 120_000 }, async (t) => {
+    const cluster = await ShareCluster.start(3)
+    t.after(() => cluster.stop())
+    const [owner, stalled, next] = [cluster.node(1), cluster.node(2), cluster.node(3)]
+    await owner.shares.claim(SHARED)
+    const uid = await cluster.storeMember(KEEPER, NAME)
+    const first = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), windowMax: 1, qos: 2, persistent: true })
+    first.isQuick = false
+    const stale = (await stalled.join(NAME, first)) as ClusterGroup
+    await stale.save()
+    cluster.publish(1, 2)
+    await until(() => first.got.length === 1)
+    first.hasRoom = false
+    const other = new TestMember(1_000, { qos: 2, persistent: true })
+    other.isQuick = false
+    const group = (await next.join(NAME, other)) as ClusterGroup
+
+    t.mock.method(stalled.shares, 'deskGone', () => undefined)
+    cluster.services.delete(stalled.id)
+    cluster.kill(owner.id)
+    cluster.fence(owner.id)
+    await until(() => other.got.length === 1)
+    if (!isClosed) await stale.save()
+    close(stalled, stale, first)
+    await stale.save()
+
+    const { session } = await cluster.meta.service.openSession(opening(KEEPER))
+    const second = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
+    second.hasRoom = false
+    await next.shares.recall(group, second)
+    group.seat(second, second.target)
+    for (const returned of next.shares.returned(uid)) returned.takeHeld(uid)
+    await group.save()
+    cluster.publish(1, 2)
+    await until(() => other.got.includes(1))
+    assert.deepEqual(other.got, [0, 1])
+  })
+}
