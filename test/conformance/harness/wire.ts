@@ -193,7 +193,7 @@ export const encodeSubscribe = (
     0x82,
     uint16(packetId),
     sectionIn(version, properties),
-    ...filters.flatMap(({ filter, options }) => [text(filter), Buffer.of(options)]),
+    Buffer.concat(filters.flatMap(({ filter, options }) => [text(filter), Buffer.of(options)])),
   )
 
 export const encodeUnsubscribe = (
@@ -201,7 +201,7 @@ export const encodeUnsubscribe = (
   packetId: number,
   filters: readonly (string | Buffer)[],
   properties: Properties = [],
-): Buffer => frame(0xa2, uint16(packetId), sectionIn(version, properties), ...filters.map(text))
+): Buffer => frame(0xa2, uint16(packetId), sectionIn(version, properties), Buffer.concat(filters.map(text)))
 
 /** A reason code is written when it is given, in MQTT 5. */
 export const encodeDisconnect = (reasonCode?: number, properties?: Properties): Buffer => frame(0xe0, ...reason(reasonCode, properties))
