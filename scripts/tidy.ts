@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks the rules of the code base that no linter knows. Prints `path:line: rule: sentence` and exits 1 when one is broken.
 //
-//   node dist/scripts/tidy.js
+//   node dist/scripts/tidy.js [--no-types]
+//
+//   --no-types   leaves out the rules that need the type checker, which take most of the time
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -58,7 +60,8 @@ const byPlace = (a: Problem, b: Problem): number => (a.path < b.path ? -1 : a.pa
 
 function main(root: string): void {
   const tree = parseTree(readTree(root))
-  const typed = ['tsconfig.json', 'src/console/tsconfig.json'].flatMap((file) => checkTypes(loadProgram(path.join(root, file)), root))
+  const projects = process.argv.includes('--no-types') ? [] : ['tsconfig.json', 'src/console/tsconfig.json']
+  const typed = projects.flatMap((file) => checkTypes(loadProgram(path.join(root, file)), root))
   const problems = [...CHECKS.flatMap((check) => check(tree)), ...typed].sort(byPlace)
   for (const { path: file, line, rule, sentence } of problems) console.log(`${file}:${line}: ${rule}: ${sentence}`)
   console.log(problems.length === 0 ? `tidy: ${tree.files.length} files, nothing to say` : `tidy: ${problems.length} problems`)

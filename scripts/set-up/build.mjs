@@ -13,6 +13,8 @@ const SOURCE = /\.(ts|cts|mts)$/
 const CONSOLE_SOURCE = /\.(ts|tsx|css|html|svg|json)$/
 const DECLARATION = /\.d\.(ts|cts|mts)$/
 const OUTPUT = /\.(js|cjs|mjs)(\.map)?$/
+/** TypeScript 7, the native compiler. The `typescript` package stays for its JavaScript API, which tidy uses. */
+const COMPILER = 'node_modules/typescript-native/bin/tsc'
 const STAMP = 'dist/.set-up.json'
 /** What `npm link` makes the command `robustmq` of. npm makes it executable at that time only, and dist may be removed later. */
 const COMMAND = 'dist/roles/robustmq.cjs'
@@ -23,7 +25,7 @@ export function isBuilt(root) {
   return outputs.every((file) => existsSync(file)) && readStamp(root) === fingerprint(root, sources)
 }
 
-/** Compiles what changed. Outputs of sources that are gone are removed, so that nothing can run or import them. */
+/** Compiles what changed, without checking types. Outputs of sources that are gone are removed, so that nothing can run or import them. */
 export async function build(root, mention) {
   mention('set-up: compiling')
   const sources = listSources(root)
@@ -34,7 +36,7 @@ export async function build(root, mention) {
   if (outputs.some((file) => !existsSync(file))) rmSync(path.join(root, 'dist/.tsbuildinfo'), { force: true })
   removeOrphans(root, new Set(outputs))
   await bundleConsole(root)
-  const result = await run([process.execPath, 'node_modules/typescript/bin/tsc', '-p', '.', '--pretty', 'false'], { cwd: root })
+  const result = await run([process.execPath, COMPILER, '-p', '.', '--noCheck', '--pretty', 'false'], { cwd: root })
   if (result.code !== 0) {
     throw new SetUpProblem(`the sources do not compile\n\n${result.excerpt}\n`, 'All errors: npm run typecheck')
   }
