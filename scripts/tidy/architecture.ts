@@ -284,12 +284,12 @@ export const DEFAULT_EXPORT_DEMANDED: readonly string[] = ['scripts/run-tests/re
 /** Words that name no responsibility. A file or folder may not end in one. */
 export const EMPTY_NAMES: readonly string[] = ['util', 'helper', 'common', 'misc', 'manager', 'data', 'info', 'handle2']
 
-/** Lines of a file, by the beginning of its path. */
+/** Maximum lines of a file, by path prefix. Generous, because a long cohesive file reads better than fragments that only call each other. */
 export const FILE_LINES_MAX: readonly (readonly [string, number])[] = [
-  ['src/', 500],
-  ['roles/', 500],
-  ['scripts/', 500],
-  ['test/', 700],
+  ['src/', 800],
+  ['roles/', 800],
+  ['scripts/', 800],
+  ['test/', 1000],
 ]
 
 export const FUNCTION_LINES_MAX = 70

@@ -252,10 +252,10 @@ test('a default export is refused in all its forms', () => {
 
 test('a file stops at its limit, which generated code does not have', () => {
   const lines = (count: number) => 'const x = 1\n'.repeat(count)
-  assert.equal(objects(checkFileLengths, 'src/meta/a.ts', lines(500)), false)
-  assert.deepEqual(places(checkFileLengths, { 'src/meta/a.ts': lines(501) }), ['src/meta/a.ts:501'])
-  assert.equal(objects(checkFileLengths, 'test/unit/a.test.ts', lines(700)), false)
-  assert.ok(objects(checkFileLengths, 'test/unit/a.test.ts', lines(701)))
+  assert.equal(objects(checkFileLengths, 'src/meta/a.ts', lines(800)), false)
+  assert.deepEqual(places(checkFileLengths, { 'src/meta/a.ts': lines(801) }), ['src/meta/a.ts:801'])
+  assert.equal(objects(checkFileLengths, 'test/unit/a.test.ts', lines(1000)), false)
+  assert.ok(objects(checkFileLengths, 'test/unit/a.test.ts', lines(1001)))
   assert.equal(objects(checkFileLengths, 'src/contract/proto/generated/a.ts', lines(9000)), false)
 })
 
