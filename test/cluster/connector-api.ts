@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connectors as programs create and watch them, by the admin API.
 import assert from 'node:assert/strict'
+import { until } from './eventually.ts'
 
 export const PASSWORD = 'password of this test'
 const PASSING_STATUSES: readonly number[] = [503, 504]
@@ -55,18 +56,17 @@ export class ConnectorApi {
 
   /** Resolves when the connector is as wanted; when that takes too long, the test fails with what it is instead. */
   async until(name: string, isSo: (now: Connector) => boolean, waitMsMax = 300_000): Promise<Connector> {
-    const end = performance.now() + waitMsMax
-    for (;;) {
+    let last = ''
+    const look = async (): Promise<Connector | false> => {
       const { status, text } = await this.#send('GET', `/connectors/${name}`)
+      last = text
       // While leaders change, a node may be unable to answer.
-      if (!PASSING_STATUSES.includes(status)) {
-        assert.equal(status, 200, text)
-        const now = JSON.parse(text) as Connector
-        if (isSo(now)) return now
-      }
-      assert.ok(performance.now() < end, `${name} has not become as wanted: ${text}`)
-      await new Promise((resolve) => setTimeout(resolve, 100))
+      if (PASSING_STATUSES.includes(status)) return false
+      assert.equal(status, 200, text)
+      const now = JSON.parse(text) as Connector
+      return isSo(now) && now
     }
+    return await until(look, { what: () => `${name} has not become as wanted: ${last}`, timeoutMs: waitMsMax, intervalMs: 100 })
   }
 
   async deadLetters(name: string): Promise<readonly DeadLetter[]> {

@@ -3,7 +3,7 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
+import { until } from './eventually.ts'
 import type { ServerProcess, TestLife } from './server-process.ts'
 
 /** Resident memory in KiB: now, and at its highest. Linux. */
@@ -53,14 +53,14 @@ export async function metrics(server: ServerProcess, ...series: readonly string[
 
 export const metric = async (server: ServerProcess, series: string): Promise<number> => (await metrics(server, series))[0] as number
 
-/** Asks again and again until the value is as wanted; gives up when the test's own timeout does. */
+/** Resolves with the first value of the series that is as wanted. */
 export async function untilMetric(server: ServerProcess, series: string, wanted: (value: number) => boolean): Promise<number> {
-  for (;;) {
-    const value = await metric(server, series)
-    if (wanted(value)) return value
-    // Without a pause, asking would take the processors from what is waited for.
-    await pause(10)
+  let value = Number.NaN
+  const look = async (): Promise<number | false> => {
+    value = await metric(server, series)
+    return wanted(value) && value
   }
+  return await until(look, { what: () => `${series} is ${value}, wanted: ${wanted}`, intervalMs: 20 })
 }
 
 /** Loaded into a server. The second collection waits until the buffers that the first one found unused are freed. */

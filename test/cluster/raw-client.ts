@@ -2,8 +2,8 @@
 // A client that does what the test says and nothing by itself: no reconnecting, no resending, acknowledgements only on request.
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { setTimeout as pause } from 'node:timers/promises'
 import { generate, type IConnackPacket, type IConnectPacket, type Packet, parser } from 'mqtt-packet'
+import { until } from './eventually.ts'
 
 export type ConnectOptions = Partial<Omit<IConnectPacket, 'cmd'>>
 
@@ -59,12 +59,12 @@ export class RawClient {
     clientId: string,
     options: ConnectOptions = {},
   ): Promise<{ client: RawClient; connack: IConnackPacket }> {
-    for (;;) {
+    return await until(async () => {
       const { client, connack } = await RawClient.connect(port, clientId, options)
       if (connack.returnCode !== SERVER_UNAVAILABLE_V3 && connack.reasonCode !== SERVER_UNAVAILABLE_V5) return { client, connack }
       client.destroy()
-      await pause(50)
-    }
+      return false
+    })
   }
 
   /** Sends CONNECT and waits for CONNACK. */

@@ -6,7 +6,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { until } from './eventually.ts'
 import { freePort } from './free-ports.ts'
+import { rememberLog } from './node-logs.ts'
 
 export { freePort, freePortsFrom } from './free-ports.ts'
 
@@ -92,6 +94,7 @@ export class ServerProcess {
     const words = [...(config === undefined ? [] : ['--config', file]), ...all.flatMap((setting) => ['--set', setting]), ...further]
     const program = isOneFile ? [executable] : [process.execPath, executable]
     const server = new ServerProcess(launch([...prefix, ...program, ...words], environment), port, httpPort, file)
+    rememberLog(`${directory} (pid ${server.pid})`, () => server.stderr)
     context?.after(() => server.kill())
     return server
   }
@@ -133,15 +136,15 @@ export class ServerProcess {
     const ended = this.#exit.then((code) => {
       throw new Error(`the node ended with ${code} before it wrote '${words}':\n${this.#stderr}`)
     })
-    const written = new Promise<void>((resolve) => {
+    const written = new Promise<true>((resolve) => {
       const check = (): void => {
-        if (this.#stdout.includes(words) || this.#stderr.includes(words)) resolve()
+        if (this.#stdout.includes(words) || this.#stderr.includes(words)) resolve(true)
       }
       this.#child.stdout?.on('data', check)
       this.#child.stderr?.on('data', check)
       check()
     })
-    await Promise.race([written, ended])
+    await until(() => Promise.race([written, ended]), { what: `pid ${this.pid} has not written '${words}'` })
   }
 
   /** Has the configuration file read again with another text; resolves when the node has taken it, or refused it. */
@@ -149,13 +152,13 @@ export class ServerProcess {
     const answers = (): number => this.#stderr.split('reloaded').length
     const before = answers()
     writeFileSync(this.#configFile, config)
-    const answered = new Promise<void>((resolve) => {
+    const answered = new Promise<true>((resolve) => {
       this.#child.stderr?.on('data', () => {
-        if (answers() > before) resolve()
+        if (answers() > before) resolve(true)
       })
     })
     this.#child.kill('SIGHUP')
-    await Promise.race([answered, this.#exit])
+    await until(() => Promise.race([answered, this.#exit]), { what: `pid ${this.pid} has not reloaded its configuration` })
   }
 
   /** Ends the process without a word; resolves when it is gone. */

@@ -4,8 +4,9 @@ import assert from 'node:assert/strict'
 import { createCipheriv } from 'node:crypto'
 import type { TestContext } from 'node:test'
 import type { PackStore } from '#contract/client/pack-store'
+import { until } from '../cluster/eventually.ts'
 import { FaultProxy } from '../cluster/fault-proxy.ts'
-import { failure, openArchives, openStore, storeOf, type Table, until } from '../unit/storage/open-archives.ts'
+import { failure, openArchives, openStore, storeOf, type Table } from '../unit/storage/open-archives.ts'
 
 const MIB = 1024 * 1024
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { until } from '../eventually.ts'
 import { startKafkaCluster } from '../kafka/kafka-nodes.ts'
 import { runKcat } from '../kafka/kcat.ts'
 import type { CommandOutcome } from '../meta-cluster.ts'
@@ -58,11 +58,10 @@ async function snapshotAt({ httpPort }: ServerProcess): Promise<void> {
 }
 
 async function untilArchive(api: ConnectorApi, isSo: (archive: ShownArchive) => boolean): Promise<ShownArchive> {
-  for (;;) {
+  return await until(async () => {
     const [archive] = ((await api.ask('GET', '/archives')) as { readonly data: readonly ShownArchive[] }).data
-    if (archive !== undefined && isSo(archive)) return archive
-    await pause(100)
-  }
+    return archive !== undefined && isSo(archive) && archive
+  })
 }
 
 async function publish(port: number, topic: string, payload: string, retain = false): Promise<void> {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { until } from '../eventually.ts'
 import { startKafkaCluster } from '../kafka/kafka-nodes.ts'
 import { linesOf, runKcat } from '../kafka/kcat.ts'
 import { fetchText, untilMetric } from '../process-figures.ts'
@@ -35,10 +35,10 @@ filter = "load/#"
 `
 
 async function untilWarned(nodes: readonly ServerProcess[], warning: RegExp): Promise<void> {
-  for (;;) {
-    for (const node of nodes) if (warning.test((await fetchText(node, '/health/ready')).text)) return
-    await pause(100)
-  }
+  await until(async () => {
+    const answers = await Promise.all(nodes.map((node) => fetchText(node, '/health/ready')))
+    return answers.some(({ text }) => warning.test(text))
+  })
 }
 
 test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Messages between brokers that are bridged: each is published at one of them and has to be seen at all. Tells what is missing, what came more than once, and where retained values differ.
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
+import { until } from '../eventually.ts'
 
 /** A broker, as clients see it. Its port stays the same over restarts. */
 export interface Place {
@@ -44,12 +45,12 @@ class Publisher {
     this.#open++
     const options = { qos: number % 2 === 0 ? 1 : 2, retain: number % 5 === 0 } as const
     this.#client.publish(`bridged/${this.place.name}/${topic}`, String(number), options, () => this.#open--)
-    while (this.#open >= WINDOW) await pause(5)
+    if (this.#open >= WINDOW) await until(() => this.#open < WINDOW)
   }
 
   /** Resolves when all are acknowledged. */
   async settled(): Promise<void> {
-    while (this.#open > 0) await pause(20)
+    await until(() => this.#open <= 0)
   }
 
   async close(): Promise<void> {
@@ -134,12 +135,8 @@ export class BridgeTraffic {
   /** Resolves with true when every message has been seen everywhere, with false when that takes too long. */
   async arrived(msMax: number): Promise<boolean> {
     for (const publisher of this.publishers) await publisher.settled()
-    const endMs = performance.now() + msMax
-    while ([...this.figures().values()].some(({ missing }) => missing > 0)) {
-      if (performance.now() > endMs) return false
-      await pause(200)
-    }
-    return true
+    const isComplete = (): boolean => [...this.figures().values()].every(({ missing }) => missing <= 0)
+    return await until(isComplete, { timeoutMs: msMax, intervalMs: 200 }).catch(() => false)
   }
 
   /** Topics whose retained values are not the same at all places: 'TOPIC: PLACE=VALUE PLACE=VALUE'. */

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { it, type TestContext } from 'node:test'
 import { Client } from '../../conformance/harness/client.ts'
 import type { Version } from '../../conformance/harness/wire.ts'
+import { until } from '../eventually.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const withoutMosquitto = spawnSync('mosquitto', ['-h']).error !== undefined && 'there is no mosquitto command here'
@@ -51,7 +52,7 @@ for (const [protocol, name] of [
     await there.publish('up', 'from mosquitto', { qos: 1 })
     assert.equal((await here.receive()).payload, 'from mosquitto')
     assert.equal((await there.receive()).payload, 'from mosquitto')
-    while (!(await hasArrived(here, there)));
+    await until(() => hasArrived(here, there))
     await here.publish('down', 'retained', { qos: 1, retain: true })
     await here.publish('down', 'end', { qos: 1 })
     const payloads = (await there.receiveUntil('end')).map(({ payload }) => payload)

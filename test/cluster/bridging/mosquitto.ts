@@ -4,6 +4,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { until } from '../eventually.ts'
 import { isListenedOn } from '../free-ports.ts'
 import { freePort } from '../server-process.ts'
 
@@ -33,7 +34,7 @@ export class Mosquitto {
   /** Resolves when it listens. */
   async start(): Promise<void> {
     this.#process = spawn('mosquitto', ['-c', this.#config], { stdio: 'ignore' })
-    while (!(await isListenedOn(this.port))) await new Promise((resolve) => setTimeout(resolve, 20))
+    await until(() => isListenedOn(this.port))
   }
 
   /** It saves what it has. */

@@ -4,9 +4,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
-import { BridgeTraffic, pause } from './bridge-traffic.ts'
+import { BridgeTraffic } from './bridge-traffic.ts'
 import { Mosquitto, withoutMosquitto } from './mosquitto.ts'
 
 /** At each stage, at each side. */
@@ -89,7 +90,7 @@ test('another node goes on when the one dies that fetches messages; those of QoS
   await during
   await api.until('in', ({ state, node }) => state === 'running' && node !== running.node)
   await publishSome()
-  while (new Set(seen).size < sent) await pause(100)
+  await until(() => new Set(seen).size >= sent)
   assert.deepEqual(
     seen.filter((number, at) => seen.indexOf(number) !== at),
     [],

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { test } from 'node:test'
 import type { GroupPicture } from '../../../src/cli/cluster-look.ts'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture } from '../operator-command.ts'
 import { assertDelivery, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
@@ -27,24 +28,27 @@ test('a fourth engine joins under load and takes its part of the messages; anoth
   await done(cluster.ctl('add', '4', cluster.addressOf(4)))
   await joiner.untilReady()
   await done(cluster.ctl('promote', '4', '--timeout', '120s'))
-  await until(async () => votesOf(4, await logsOf(cluster)) >= TOPICS / 2, 'node 4 votes in its share of the logs')
+  await until(async () => votesOf(4, await logsOf(cluster)) >= TOPICS / 2, {
+    what: 'node 4 votes in its share of the logs',
+    timeoutMs: 180_000,
+  })
   for (const publisher of publishers) publisher.stopping = true
   const isShared = (logs: readonly GroupPicture[]): boolean =>
     logs.length >= TOPICS && logs.every(({ partial, voters }) => partial.length === 1 && voters.length === 3)
-  await until(async () => isShared(await logsOf(cluster)), 'each log is whole on three of four nodes')
+  await until(async () => isShared(await logsOf(cluster)), { what: 'each log is whole on three of four nodes', timeoutMs: 180_000 })
   for (const { group, voters, partial } of await logsOf(cluster))
     assert.ok(!voters.some((node) => partial.includes(node)), `who votes in ${group} has all of it`)
   const all = publishers.reduce((sum, { sent }) => sum + sent, 0) * 5_000
-  await until(
-    async () => [1, 2, 3, 4].every((node) => sizeOf(`${cluster.directoryOf(node)}/logs`) < all * 0.95),
-    'no node has all messages',
-  )
+  await until(async () => [1, 2, 3, 4].every((node) => sizeOf(`${cluster.directoryOf(node)}/logs`) < all * 0.95), {
+    what: 'no node has all messages',
+    timeoutMs: 180_000,
+  })
 
   await done(cluster.ctl('drain', '3'))
-  await until(
-    async () => (await logsOf(cluster)).every(({ voters }) => voters.length === 3 && !voters.includes(3)),
-    'others have the votes of node 3',
-  )
+  await until(async () => (await logsOf(cluster)).every(({ voters }) => voters.length === 3 && !voters.includes(3)), {
+    what: 'others have the votes of node 3',
+    timeoutMs: 180_000,
+  })
   await done(cluster.ctl('wait'))
   await done(cluster.ctl('remove', '3'))
   for (const publisher of publishers) publisher.destroy()
@@ -64,12 +68,4 @@ function sizeOf(directory: string): number {
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }))
     bytes += statSync(`${directory}/${name}`, { throwIfNoEntry: false })?.size ?? 0
   return bytes
-}
-
-async function until(isSo: () => Promise<boolean>, what: string): Promise<void> {
-  for (let look = 0; look < 900; look++) {
-    if (await isSo()) return
-    await new Promise((resolve) => setTimeout(resolve, 200))
-  }
-  assert.fail(`not within three minutes: ${what}`)
 }

@@ -2,7 +2,6 @@
 // Consumer groups of real clients in both protocols, and a coordinator that is killed.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { Consumer } from '@platformatic/kafka'
 import kafkajs from 'kafkajs'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -15,17 +14,13 @@ import {
   SYNC_GROUP,
 } from '../../../src/protocol/kafka/group/message/member-messages.ts'
 import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
+import { until } from '../eventually.ts'
 import type { TestLife } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
 const PATIENT = { timeout: 120_000 }
 const PARTITIONS = [0, 1, 2, 3]
-
-/** Gives up when the timeout of the test does. */
-async function until(signal: AbortSignal, isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await pause(50, undefined, { signal })
-}
 
 /** Has created the topic 'orders'. */
 async function operator(life: TestLife, bootstrap: string) {
@@ -71,12 +66,12 @@ describe('a consumer group', () => {
       return consumer
     }
     const [first, second] = [await start(), await start()]
-    await until(t.signal, async () => (await shares('billing')) === '2,2')
+    await until(async () => (await shares('billing')) === '2,2')
     await send('a')
-    await until(t.signal, async () => (await committed('billing')) === '1,1,1,1')
+    await until(async () => (await committed('billing')) === '1,1,1,1')
     await first.disconnect()
     await send('b')
-    await until(t.signal, async () => (await committed('billing')) === '2,2,2,2')
+    await until(async () => (await committed('billing')) === '2,2,2,2')
     await second.disconnect()
 
     await node.process.kill()
@@ -85,7 +80,7 @@ describe('a consumer group', () => {
     read.length = 0
     await send('c')
     const third = await start()
-    await until(t.signal, () => read.length >= 4)
+    await until(() => read.length >= 4)
     assert.deepEqual(read.sort(), ['c0', 'c1', 'c2', 'c3'])
     await third.disconnect()
   })
@@ -118,13 +113,13 @@ describe('a consumer group', () => {
     }
     const [first, second] = [await start(), await start()]
     try {
-      await until(t.signal, async () => (await shares('modern')) === '2,2')
+      await until(async () => (await shares('modern')) === '2,2')
       await send('a')
-      await until(t.signal, async () => (await committed('modern')) === '1,1,1,1')
+      await until(async () => (await committed('modern')) === '1,1,1,1')
       await first.close()
-      await until(t.signal, async () => (await shares('modern')) === '4')
+      await until(async () => (await shares('modern')) === '4')
       await send('b')
-      await until(t.signal, () => read.size === 8)
+      await until(() => read.size === 8)
     } finally {
       await Promise.all([first.close(), second.close()])
     }
@@ -137,7 +132,7 @@ describe('a consumer group', () => {
     const joining = { groupId: 'g', epoch: 0, rebalanceTimeoutMs: 60_000, topicNames: ['orders'], owned: [] }
     const join = (memberId: string, instanceId: string | null) =>
       client.call(CONSUMER_GROUP_HEARTBEAT, { ...joining, memberId, instanceId })
-    await until(t.signal, async () => (await join('a', 'static')).error === KAFKA_ERROR.none)
+    await until(async () => (await join('a', 'static')).error === KAFKA_ERROR.none)
     await join('b', null)
     const members = [
       { memberId: 'b', instanceId: 'static' },
@@ -156,20 +151,19 @@ describe('a consumer group', () => {
   it('keeps its generation and offsets when its coordinator is killed', PATIENT, async (t) => {
     const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(t)
     const { admin } = await operator(t, bootstrap)
-    await until(t.signal, async () => (await admin.describeCluster()).brokers.length === 3)
+    await until(async () => (await admin.describeCluster()).brokers.length === 3)
     const clients = new Map<number, WireClient>()
     for (const node of cluster.nodes) clients.set(node, await WireClient.connect(t, kafkaPortOf(node)))
     let coordinator = 0
     /** As clients do: looks for the coordinator, and again when that says that it is none. */
     async function ask<T extends { readonly error: number }>(request: (client: WireClient) => Promise<T>): Promise<T> {
-      for (;;) {
+      return await until(async () => {
         const [any] = clients.values()
         coordinator = (await any?.call(FIND_COORDINATOR, { key: 'g' }, 3))?.nodeId ?? 0
         const client = clients.get(coordinator)
         const answer = client && (await request(client))
-        if (answer !== undefined && answer.error !== KAFKA_ERROR.notCoordinator) return answer
-        await pause(50, undefined, { signal: t.signal })
-      }
+        return answer !== undefined && answer.error !== KAFKA_ERROR.notCoordinator && answer
+      })
     }
     const join = { groupId: 'g', memberId: '', instanceId: 'only', sessionTimeoutMs: 120_000, protocolType: 'own' }
     const { memberId, generation } = await ask((client) =>

@@ -4,20 +4,16 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
 import { connectAsync, type IPublishPacket, type MqttClient } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { until } from '../eventually.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { startKafkaNode } from './kafka-nodes.ts'
 
 const withoutKcat = spawnSync('kcat', ['-V']).error !== undefined && 'there is no kcat command here'
 const DEVICES = 8
 const ROUND = 200
-
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await pause(20)
-}
 
 test('connectors to and from Kafka', { skip: withoutKcat, timeout: 300_000 }, async (context) => {
   const options = { directory: temporaryDirectory(context), settings: [`admin.password=${PASSWORD}`], context }

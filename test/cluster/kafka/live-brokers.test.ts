@@ -6,17 +6,17 @@ import { FIND_COORDINATOR } from '../../../src/protocol/kafka/group/message/memb
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { DESCRIBE_CLUSTER } from '../../../src/protocol/kafka/topic/request/describe-cluster.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
+import { until } from '../eventually.ts'
 import { freePortsFrom } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
 /** Asks until the node names these brokers. Resolves with the id of its cluster. */
 async function untilNamed(client: WireClient, ports: readonly number[]): Promise<string | null> {
-  for (;;) {
+  return await until(async () => {
     const { brokers, clusterId } = await client.call(METADATA, { topics: [] })
-    if (brokers.map(({ host, port }) => `${host}:${port}`).join() === ports.map((port) => `127.0.0.1:${port}`).join()) return clusterId
-    await new Promise((resolve) => setTimeout(resolve, 20))
-  }
+    return brokers.map(({ host, port }) => `${host}:${port}`).join() === ports.map((port) => `127.0.0.1:${port}`).join() && clusterId
+  })
 }
 
 test('a node that is paused or killed is not named any more, and is again when it is back', async (context) => {

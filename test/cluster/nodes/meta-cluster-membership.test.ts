@@ -2,6 +2,7 @@
 // What an operator does with a cluster, by the real command: a lost node is replaced, and whoever was away meanwhile comes back.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture, refused } from '../operator-command.ts'
 
@@ -62,7 +63,7 @@ test('a node that was away while the others were replaced finds the cluster by a
   await cluster.client(4).put(Buffer.from('a'), Buffer.from('1'))
   const knows2 = async (): Promise<boolean> =>
     (await cluster.admin(4).members()).members.some(({ node, address }) => node === 2 && address !== '')
-  while (!(await knows2())) await new Promise((resolve) => setImmediate(resolve))
+  await until(knows2)
   // Node 2 knows the addresses of 1 and 3, and needs entries of node 4 to learn that one.
   await cluster.process(1).kill()
   await (await cluster.spawn(2)).untilReady()

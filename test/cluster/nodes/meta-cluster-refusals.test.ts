@@ -2,7 +2,7 @@
 // What the operator's command refuses to do to a cluster, and what it hands over before it removes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture, refused } from '../operator-command.ts'
 import { fetchText } from '../process-figures.ts'
@@ -39,13 +39,15 @@ test('a command that has the wrong secret, or asks for what cannot be, fails and
 
 /** Asks until /health/ready is 503 and says so; the process may end meanwhile. */
 async function untilUnready(server: ServerProcess, words: RegExp): Promise<void> {
-  for (;;) {
-    const answer = await Promise.race([fetchText(server, '/health/ready').catch(() => undefined), server.exited])
-    if (typeof answer === 'object' && answer.status === 503 && words.test(answer.text)) return
-    if (typeof answer === 'number' || typeof answer === 'string')
-      assert.fail(`the node ended with ${answer} before it said so: ${server.stderr}`)
-    await pause(20)
-  }
+  await until(
+    async () => {
+      const answer = await Promise.race([fetchText(server, '/health/ready').catch(() => undefined), server.exited])
+      if (typeof answer === 'number' || typeof answer === 'string')
+        assert.fail(`the node ended with ${answer} before it said so: ${server.stderr}`)
+      return answer?.status === 503 && words.test(answer.text)
+    },
+    { intervalMs: 20 },
+  )
 }
 
 test('a member that was removed while it was away, or while it ran, says what to do about it and ends (R35)', {

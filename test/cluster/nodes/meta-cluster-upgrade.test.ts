@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { MetaMembers } from '#contract/client/meta-admin-client'
+import { until } from '../eventually.ts'
 import { MetaCluster, Registers } from '../meta-cluster.ts'
 
 test('R55 three nodes are upgraded one by one under load; then the gate opens for all, and the older release is not let in again', async (context) => {
@@ -31,8 +32,7 @@ test('R55 three nodes are upgraded one by one under load; then the gate opens fo
   await registers.progress(30)
   const isDone = ({ clusterVersion, members }: MetaMembers): boolean =>
     clusterVersion === 2 && members.every(({ node, address }) => address === cluster.addressOf(node))
-  for (const node of cluster.nodes)
-    while (!isDone(await cluster.admin(node).members())) await new Promise((resolve) => setImmediate(resolve))
+  for (const node of cluster.nodes) await until(async () => isDone(await cluster.admin(node).members()))
   await registers.stop()
   assert.ok(registers.check() > 100)
 

@@ -2,9 +2,8 @@
 // Three real processes, real RocksDB and real sockets: what is acknowledged stays, reads see it, and writes go on without one of three.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { KvClient } from '#contract/client/kv-client'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import { MetaCluster, Registers } from '../meta-cluster.ts'
 import { ServerProcess } from '../server-process.ts'
 import { TcpGate } from '../tcp-gate.ts'
@@ -85,7 +84,7 @@ test('all nodes killed at once: nothing that was acknowledged is lost', async (c
       }
     }
   })()
-  while (acknowledged.length < 200) await pause(5)
+  await until(() => acknowledged.length >= 200)
   await Promise.all(cluster.nodes.map((node) => cluster.process(node).kill()))
   killed = true
   await writing

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
+import { until } from '../eventually.ts'
 import { type CommandOutcome, MetaCluster } from '../meta-cluster.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
@@ -86,7 +87,7 @@ test('a fourth engine joins under load and gets its share, and another one is dr
   done(await cluster.ctl('add', '4', cluster.addressOf(4)))
   await fourth.untilReady()
   const votesOf = async (node: number): Promise<number> => (await logsOf(cluster)).filter(({ voters }) => voters.includes(node)).length
-  await until(async () => (await votesOf(4)) >= LOGS / 2, 'node 4 votes in its share of the logs')
+  await until(async () => (await votesOf(4)) >= LOGS / 2, { what: 'node 4 votes in its share of the logs' })
   for (const { group, voters } of await logsOf(cluster)) assert.equal(voters.length, 3, `log ${group} has three replicas that count`)
   done(await cluster.ctl('drain', '3'))
   assert.equal(await votesOf(3), 0)
@@ -108,12 +109,4 @@ async function logsOf(cluster: MetaCluster): Promise<readonly MetaGroupStatus[]>
 
 function done({ code, stderr }: CommandOutcome): void {
   assert.equal(code, 0, stderr)
-}
-
-async function until(isSo: () => Promise<boolean>, what: string): Promise<void> {
-  for (let look = 0; look < 600; look++) {
-    if (await isSo()) return
-    await new Promise((resolve) => setTimeout(resolve, 200))
-  }
-  assert.fail(`not within two minutes: ${what}`)
 }

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import avsc from 'avsc'
 import { connectAsync, type MqttClient } from 'mqtt'
 import protobuf from 'protobufjs'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
 const PASSWORD = 'password-of-the-operator'
@@ -66,7 +66,7 @@ test('a schema holds on every node, for MQTT.js and mosquitto_pub', { skip: with
     const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5 })
     context.after(() => void client.end(true))
     for (const [type, payload] of Object.entries(PAYLOADS)) {
-      while (await isTaken(client, `${type}/probe`, MISFIT)) await pause(20)
+      await until(async () => !(await isTaken(client, `${type}/probe`, MISFIT)))
       assert.equal(await isTaken(client, `${type}/${node}`, payload), true, `${type} on node ${node}`)
       expected.push(`${type}/${node} ${payload.toString('hex')}`)
     }
@@ -75,7 +75,7 @@ test('a schema holds on every node, for MQTT.js and mosquitto_pub', { skip: with
     expected.push(`json/m${node} ${Buffer.from('{"temp": 1}').toString('hex')}`)
   }
   await watcher.publishAsync('end', 'end', { qos: 1 })
-  while (received.filter((line) => !/^\w+\/probe /.test(line)).length < expected.length + 1) await pause(20)
+  await until(() => received.filter((line) => !/^\w+\/probe /.test(line)).length >= expected.length + 1)
   const stored = received.filter((line) => !/^(end|\w+\/probe) /.test(line))
   assert.deepEqual(stored.sort(), expected.sort())
 })

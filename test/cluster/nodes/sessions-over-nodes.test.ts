@@ -5,6 +5,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { until } from '../eventually.ts'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
 
@@ -42,13 +43,6 @@ async function watch(port: number): Promise<ReadonlyMap<string, number>> {
   return seen
 }
 
-async function until(holds: () => boolean, what: string): Promise<void> {
-  for (let left = 600; !holds(); left--) {
-    assert.ok(left > 0, `still not so: ${what}`)
-    await pause(100)
-  }
-}
-
 test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions go on, and each will and delayed message comes once', async (context) => {
   const [first, second, third] = (await startCluster(context)) as [ServerProcess, ServerProcess, ServerProcess]
   const seen = await watch(first.port)
@@ -58,13 +52,13 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   assert.equal(connack.sessionPresent, true)
   const farewell = await before.next('disconnect')
   assert.equal(farewell.reasonCode, 0x8e)
-  await until(() => seen.has('will/moved'), 'the will of the earlier connection is published')
+  await until(() => seen.has('will/moved'), { what: 'the will of the earlier connection is published' })
 
   const { client: sleeper } = await RawClient.connect(third.port, 'of the paused node', withWill('will/paused'))
   process.kill(third.pid, 'SIGSTOP')
-  await until(() => seen.has('will/paused'), 'the sessions of a silent node are closed')
+  await until(() => seen.has('will/paused'), { what: 'the sessions of a silent node are closed' })
   process.kill(third.pid, 'SIGCONT')
-  await until(() => sleeper.closed, 'a node that was taken for dead closes its connections')
+  await until(() => sleeper.closed, { what: 'a node that was taken for dead closes its connections' })
   // It takes clients again as soon as it has begun another life.
   const again = await RawClient.connectPatiently(third.port, 'of the paused node', LASTING)
   assert.deepEqual([again.connack.reasonCode, again.connack.sessionPresent], [0, true])
@@ -77,7 +71,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   await third.kill()
   const moved = await RawClient.connectPatiently(second.port, 'away in time', LASTING)
   assert.equal(moved.connack.sessionPresent, true)
-  await until(() => seen.has('will/killed') && seen.has('later'), 'what the killed node owed is published by the others')
+  await until(() => seen.has('will/killed') && seen.has('later'), { what: 'what the killed node owed is published by the others' })
   await pause(1_000)
   const once = ['later', 'will/killed', 'will/moved', 'will/paused']
   assert.deepEqual(
@@ -95,6 +89,6 @@ test('without a majority clients stay, messages of QoS 0 flow, and new clients a
   const refused = [await RawClient.connect(first.port, 'late'), await RawClient.connect(first.port, 'late', { protocolVersion: 5 })]
   assert.deepEqual([refused[0]?.connack.returnCode, refused[1]?.connack.reasonCode], [3, 0x88])
   client.send({ cmd: 'publish', topic: 'passing', payload: 'x', qos: 0, dup: false, retain: false })
-  await until(() => seen.has('passing'), 'a message of QoS 0 arrives')
+  await until(() => seen.has('passing'), { what: 'a message of QoS 0 arrives' })
   assert.equal(client.closed, false)
 })

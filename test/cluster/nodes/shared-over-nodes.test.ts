@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import mqtt, { type MqttClient } from 'mqtt'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import type { TestLife } from '../server-process.ts'
 
@@ -36,7 +37,7 @@ class Account {
 
   /** Resolves when so many different messages have come. */
   async reaches(count: number): Promise<void> {
-    while (this.size < count) await pause(50)
+    await until(() => this.size >= count)
   }
 }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import { fetchText, metric } from '../process-figures.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
@@ -33,7 +33,7 @@ async function untilGone(pids: readonly number[]): Promise<void> {
       return false
     }
   }
-  while (pids.some(lives)) await turn()
+  await until(() => !pids.some(lives))
 }
 
 /** The first so many whose connections are closed. */
@@ -46,8 +46,6 @@ const closedOf = (publishers: readonly Publisher[], count: number): Promise<read
         if (closed.length === count) resolve([...closed])
       })
   })
-
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 /** A worker that takes more than a second to answer is left out. */
 const connectionsOf = async (server: ServerProcess): Promise<readonly number[]> =>
@@ -75,7 +73,7 @@ for (const qos of [1, 2] as const) {
     const received = await readAll(server.port, 'reader', qos === 2 ? distinctReached(sent) : lastReached(publishers))
     assertDelivery(publishers, received, { qos })
     // Another one has taken its place.
-    while (!(await fetchText(server, '/metrics')).text.includes('robustmq_connections{worker="1"}')) await turn()
+    await until(async () => (await fetchText(server, '/metrics')).text.includes('robustmq_connections{worker="1"}'))
     assert.equal(await server.stop(), 0)
   })
 }

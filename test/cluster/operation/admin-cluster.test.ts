@@ -48,12 +48,12 @@ async function change(node: number, path: string, method: string, body?: unknown
 }
 
 /** Asks until the answer is right: a busy machine may take more than a second for one, and some things are known on other nodes a moment later. */
-async function until<T>(ask: () => Promise<T>, isRight: (answer: T) => boolean): Promise<T> {
-  for (;;) {
+async function untilAnswer<T>(ask: () => Promise<T>, isRight: (answer: T) => boolean): Promise<T> {
+  return await eventually(async () => {
     const answer = await ask()
-    if (isRight(answer)) return answer
-    await pause(50)
-  }
+    assert.ok(isRight(answer), JSON.stringify(answer))
+    return answer
+  })
 }
 
 const isWhole = ({ meta }: Page<unknown>): boolean => meta.missingNodes === undefined
@@ -81,7 +81,7 @@ before(async () => {
     { settings: ['roles=meta,broker,engine', `admin.password=${PASSWORD}`] },
   )
   // All nodes set the password at their first start, and the last one counts.
-  token = await until(
+  token = await untilAnswer(
     () => logIn(2),
     (given) => given !== undefined,
   )
@@ -94,7 +94,7 @@ after(async () => {
 
 it('a login at one node is good at all of them, and so is an API key', async () => {
   for (const node of NODES) {
-    const response = await until(
+    const response = await untilAnswer(
       () => call(node, '/me'),
       ({ status }) => status === 200,
     )
@@ -103,7 +103,7 @@ it('a login at one node is good at all of them, and so is an API key', async () 
   const created = await call(3, '/api-keys', 'POST', { name: 'grafana', role: 'viewer' })
   const { secret } = (await created.json()) as { readonly secret: string }
   const asKey = () => fetch(`${urlOf(1)}/clients`, { headers: { authorization: `Bearer grafana:${secret}` } })
-  await until(asKey, ({ status }) => status === 200)
+  await untilAnswer(asKey, ({ status }) => status === 200)
 })
 
 it('lists clients, sessions and subscriptions of all nodes at any, once each and in order, also by pages', async () => {
@@ -118,7 +118,7 @@ it('lists clients, sessions and subscriptions of all nodes at any, once each and
   const gone = await connect(2, 'list-away', true)
   await gone.subscribeAsync('away/#', { qos: 1 })
   await gone.endAsync()
-  await until(
+  await untilAnswer(
     () => call(2, '/clients/list-away'),
     ({ status }) => status === 404,
   )
@@ -126,14 +126,14 @@ it('lists clients, sessions and subscriptions of all nodes at any, once each and
     const found: (readonly [string, number | undefined])[] = []
     for (let next: string | undefined = ''; next !== undefined; ) {
       const place: string = next === '' ? '' : `&after=${encodeURIComponent(next)}`
-      const page = await until(() => get<Page<Entry>>(3, `${path}?limit=2${place}`), isWhole)
+      const page = await untilAnswer(() => get<Page<Entry>>(3, `${path}?limit=2${place}`), isWhole)
       found.push(...page.data.map(({ clientId, node }) => [clientId, node] as const))
       next = page.meta.next
     }
     return found
   }
   assert.deepEqual(await all('/clients'), wanted)
-  for (const node of NODES) assert.equal((await until(() => get<Page<Entry>>(node, '/clients'), isWhole)).meta.total, 7)
+  for (const node of NODES) assert.equal((await untilAnswer(() => get<Page<Entry>>(node, '/clients'), isWhole)).meta.total, 7)
   const twice = wanted.flatMap((entry) => [entry, entry])
   const away = ['list-away', undefined] as const
   await eventually(async () => assert.deepEqual(await all('/subscriptions'), [...twice, away]))
@@ -184,7 +184,7 @@ it('messages, topics, retained messages and shared groups are listed once, which
   for (const node of NODES) {
     const search = '/messages?topic=things/%23&to=now%2B1m&where=payload==%22kept%22'
     for (const path of [search, '/messages?topic=things/%23', '/topics?filter=things/%23', '/retained?topic=things/%23', '/shared-groups'])
-      await until(
+      await untilAnswer(
         () => get<Page<unknown>>(node, path),
         ({ data }) => data.length === 1,
       )
@@ -212,9 +212,9 @@ it('a rule that is set at one node binds the clients of another', async () => {
       () => false,
       () => true,
     )
-  await until(isRefused, (refused) => refused)
+  await untilAnswer(isRefused, (refused) => refused)
   await change(2, '/bans', 'POST', { kind: 'client-id', value: 'bound' })
-  await until(
+  await untilAnswer(
     () => call(1, '/clients/bound'),
     ({ status }) => status === 404,
   )
@@ -239,7 +239,7 @@ it('a node that is killed is named in the answers, in a header and by the comman
   await connect(2, 'lost')
   await connect(3, 'left')
   await cluster.process(2).kill()
-  const response = await until(
+  const response = await untilAnswer(
     () => call(1, '/clients?clientId=l'),
     ({ headers }) => headers.get('robustmq-missing-nodes') === '2',
   )
@@ -268,5 +268,5 @@ it('a node that is killed is named in the answers, in a header and by the comman
   assert.match(run.stdout, /^left .* 3$/m)
   assert.match(run.stderr, /^node 2 does not answer/m)
   await (await cluster.spawn(2)).untilReady()
-  await until(() => get<Page<Entry>>(1, '/clients'), isWhole)
+  await untilAnswer(() => get<Page<Entry>>(1, '/clients'), isWhole)
 })

@@ -6,11 +6,10 @@ import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, before, it } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connectAsync, type IPublishPacket, type MqttClient } from 'mqtt'
 import { parse } from 'yaml'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
 const PASSWORD = 'password-of-the-operator'
@@ -67,14 +66,6 @@ const spansIn = ({ resourceSpans }: ExportRequest): readonly SentSpan[] =>
     const node = resource.attributes.find(({ key }) => key === 'service.instance.id')?.value.stringValue ?? ''
     return scopeSpans.flatMap((scope) => scope.spans.map((span) => ({ ...span, node })))
   })
-
-async function until<T>(ask: () => T | undefined | Promise<T | undefined>): Promise<T> {
-  for (;;) {
-    const answer = await ask()
-    if (answer !== undefined) return answer
-    await pause(50)
-  }
-}
 
 async function connect(node: number, clientId: string): Promise<MqttClient> {
   const client = await connectAsync(`mqtt://127.0.0.1:${cluster.process(node).port}`, { protocolVersion: 5, clientId, reconnectPeriod: 0 })

@@ -2,7 +2,7 @@
 // The configuration that is set while the nodes of a cluster run: all of them take it over, keep it, and say who has changed it.
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
 const PASSWORD = 'password-of-the-operator'
@@ -50,11 +50,10 @@ const get = async (node: number, key: string): Promise<Setting | undefined> =>
 
 /** On the other nodes a change is in force a moment later. */
 async function untilValue(node: number, key: string, value: string): Promise<Setting> {
-  for (;;) {
+  return await until(async () => {
     const setting = await get(node, key)
-    if (setting?.value === value) return setting
-    await pause(20)
-  }
+    return setting?.value === value && setting
+  })
 }
 
 before(async () => {

@@ -6,6 +6,7 @@ import { createServer, type Server } from 'node:http'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { freePort, type TestLife } from '../server-process.ts'
 
@@ -94,7 +95,7 @@ test('a service that is down and a node that is killed cost no message, and no o
   await api.until('hook', ({ node }) => node !== undefined && node !== running.node)
   await hook.open()
   const isThere = (): boolean => new Set(hook.arrived.map(({ id }) => id)).size + hook.refused.size === sent
-  while (!isThere()) await new Promise((resolve) => setTimeout(resolve, 100))
+  await until(isThere)
   const end = await api.until('hook', ({ deadLetters }) => deadLetters >= hook.refused.size)
   assert.equal(end.lost, 0)
   assert.equal(hook.refused.size, sent / 250)

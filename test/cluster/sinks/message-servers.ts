@@ -4,6 +4,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { AwsV4Signer } from 'aws4fetch'
+import { until } from '../eventually.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 import { find, launch, type UserServer } from '../sources/user-servers.ts'
 
@@ -95,5 +96,5 @@ export async function askS3({ port }: UserServer, method: string, path: string):
 
 /** Waits until the server can do that. */
 export async function createBucket(server: UserServer, name: string): Promise<void> {
-  while (!(await askS3(server, 'PUT', `/${name}`)).ok) await new Promise((resolve) => setTimeout(resolve, 100))
+  await until(async () => (await askS3(server, 'PUT', `/${name}`)).ok)
 }

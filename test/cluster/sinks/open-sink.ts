@@ -5,6 +5,7 @@ import type { SourceLimits } from '#base/port/source-client'
 import { NodeClock, NodeDisk, NodeHashing, NodeHttp } from '#runtime'
 import type { Sink, SinkRecord, SinkServices, SinkType, WriteOutcome } from '../../../src/connector/sink/sink.ts'
 import { recordOf } from '../../unit/connector/sink-record.ts'
+import { until } from '../eventually.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
 /** `settings` as they stand in a connector. */
@@ -28,11 +29,10 @@ export const recordAt = (position: number, payload: unknown = { temp: position }
 
 /** Until the target has taken the records, or wants something other than time. */
 export async function writePatiently(sink: Sink, records: readonly SinkRecord[]): Promise<WriteOutcome> {
-  for (;;) {
+  return await until(async () => {
     const outcome = await sink.write(records)
-    if (outcome.kind !== 'retry') return outcome
-    await new Promise((resolve) => setTimeout(resolve, 100))
-  }
+    return outcome.kind !== 'retry' && outcome
+  })
 }
 
 /** Writes one record after the other. Resolves with the places of those that the target refuses. */

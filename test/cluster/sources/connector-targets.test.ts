@@ -8,7 +8,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { connectAsync, type MqttClient } from 'mqtt'
 import pg from 'pg'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD as DATABASE_PASSWORD, startPostgresql } from './user-servers.ts'
@@ -128,11 +128,7 @@ suite('targets of connectors', () => {
 })
 
 async function connectWhenThere(port: number): Promise<MqttClient> {
-  for (;;) {
-    try {
-      return await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 0 }, false)
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
-  }
+  return await until(() =>
+    connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 0 }, false).catch(() => undefined),
+  )
 }

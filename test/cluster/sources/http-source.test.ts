@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
 const MESSAGES = 600
@@ -22,7 +23,7 @@ test('every node takes messages by HTTP, and what it has answered survives its d
     const url = `http://127.0.0.1:${cluster.process(node).httpPort}/ingest/meters/${node}`
     return (await fetch(url, { method: 'POST', body, headers: { authorization } }).catch(() => undefined))?.status ?? 0
   }
-  for (const node of [1, 2, 3]) while ((await send(node, 'first')) !== 204) await new Promise((resolve) => setTimeout(resolve, 100))
+  for (const node of [1, 2, 3]) await until(async () => (await send(node, 'first')) === 204)
 
   const stored: string[] = []
   let storedBySurvivors = 0
@@ -36,7 +37,7 @@ test('every node takes messages by HTTP, and what it has answered survives its d
   }
   await killing
   assert.ok(stored.length >= MESSAGES / 2, `${stored.length} of ${MESSAGES} were stored`)
-  while (!stored.every((body) => seen.has(body))) await new Promise((resolve) => setTimeout(resolve, 100))
+  await until(() => stored.every((body) => seen.has(body)))
   // What the killed node had counted in its last second is not in the sum.
   await api.until('meters', ({ state, written }) => state === 'running' && written >= storedBySurvivors)
   context.diagnostic(`${stored.length} of ${MESSAGES} were answered with 204`)

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { chownSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { until } from '../eventually.ts'
 import { isListenedOn } from '../free-ports.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 
@@ -56,7 +57,7 @@ export async function launch(
   })
   const over = gone.then(() => Promise.reject(new Error(`${program} ended: ${said}`)))
   over.catch(() => undefined)
-  while (!(await Promise.race([isListenedOn(port), over]))) await new Promise((resolve) => setTimeout(resolve, 50))
+  await until(() => Promise.race([isListenedOn(port), over]))
   return { port, directory, process: child, restart: () => gone.then(() => launch(context, directory, port, command, owner)) }
 }
 
@@ -87,7 +88,7 @@ export async function startPostgresql(context: TestContext): Promise<UserServer 
   const server = await launch(context, directory, port, [join(programs, 'postgres'), ...options], owner)
   // It answers before it lets anybody in.
   const isReady = (): boolean => spawnSync(join(programs, 'pg_isready'), ['-q', '-h', '127.0.0.1', '-p', String(port)]).status === 0
-  while (!isReady()) await new Promise((resolve) => setTimeout(resolve, 50))
+  await until(isReady)
   return server
 }
 

@@ -2,6 +2,7 @@
 // Settings that bound what is kept: lifetimes of messages, backlogs of clients that are away (Q20), retained messages. Against a real node.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../../cluster/eventually.ts'
 import { metric } from '../../cluster/process-figures.ts'
 import { Broker } from '../harness/broker.ts'
 import type { Client } from '../harness/client.ts'
@@ -40,8 +41,10 @@ async function whileAway(filter: string, publish: (publisher: Client) => Promise
 /** Resolves when the node counts so many retained messages. In a cluster it learns a moment later what the leader has stored. */
 async function untilRetained(count: number): Promise<void> {
   const watcher = await broker.client()
-  do await watcher.subscribe('$SYS/broker/retained messages/count')
-  while ((await watcher.receive()).payload !== String(count))
+  await until(async () => {
+    await watcher.subscribe('$SYS/broker/retained messages/count')
+    return (await watcher.receive()).payload === String(count)
+  })
 }
 
 test('message_expiry is the lifetime of messages that name none, and bounds the others', async () => {

@@ -43,11 +43,3 @@ export async function failure(call: Promise<unknown>, code: keyof typeof ERROR_C
   assert.match(error.message, message)
   return error.message
 }
-
-export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
-  const endsMs = Date.now() + 60_000
-  while (!(await holds())) {
-    assert.ok(Date.now() < endsMs, `it never came to hold: ${holds}`)
-    await new Promise((resolve) => setTimeout(resolve, 20))
-  }
-}

@@ -2,8 +2,8 @@
 // A compacted topic as a client sees it, before and after its node is killed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
+import { until } from '../../eventually.ts'
 import { startKafkaNode } from '../kafka-nodes.ts'
 
 const TOPIC = 'settings'
@@ -45,11 +45,14 @@ test('of each key the latest message stays at its offset, and tombstones go in t
   await producer.disconnect()
 
   const expected = ['0 a=1', '4 c=3', '8 d=3']
-  let seen = await readAll(kafka, 'first')
-  for (let look = 0; seen.length > expected.length && look < 100; look++) {
-    await pause(500)
-    seen = await readAll(kafka, `look-${look}`)
-  }
+  let reads = 0
+  const seen = await until(
+    async () => {
+      const records = await readAll(kafka, `look-${reads++}`)
+      return records.length <= expected.length && records
+    },
+    { intervalMs: 500 },
+  )
   assert.deepEqual(seen, expected)
   await node.process.kill()
   await node.again()

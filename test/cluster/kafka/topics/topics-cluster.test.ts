@@ -2,11 +2,11 @@
 // Topics and consumer groups of three nodes, of which one has Kafka off: what clients and operators are told by each.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
 import { CREATE_TOPICS } from '../../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { METADATA } from '../../../../src/protocol/kafka/topic/request/metadata.ts'
 import { ConnectorApi, PASSWORD } from '../../connector-api.ts'
+import { eventually, until } from '../../eventually.ts'
 import { ServerProcess } from '../../server-process.ts'
 import { startKafkaCluster } from '../kafka-nodes.ts'
 import { WireClient } from '../wire-client.ts'
@@ -46,13 +46,11 @@ test('a topic is made once, managed from a node without Kafka, and removed from 
   /** Asks again, as an operator would while leaders or coordinators change. */
   const ctl = async (words: string, wanted: RegExp): Promise<void> => {
     const settings = [`http_port=${httpPort}`, `admin.password=${PASSWORD}`].flatMap((setting) => ['--set', setting])
-    for (let attempt = 1; ; attempt++) {
+    await eventually(async () => {
       const command = await ServerProcess.run(['ctl', ...words.split(' '), ...settings])
       await command.exited
-      if (wanted.test(command.stdout)) return
-      assert.ok(attempt < 10, `${words}: ${command.stdout}${command.stderr}`)
-      await pause(500)
-    }
+      assert.match(command.stdout, wanted, `${words}: ${command.stdout}${command.stderr}`)
+    })
   }
   await ctl('kafka-topics partitions orders', /^ *0 +[123] +[123], ?[123], ?[123] +0 +3 /m)
   await ctl('kafka-groups reset billing 1 --topic orders', /^orders +0 +1 +3 +2 /m)
@@ -60,5 +58,5 @@ test('a topic is made once, managed from a node without Kafka, and removed from 
   const api = await ConnectorApi.login(httpPort)
   await api.ask('DELETE', '/kafka/topics/orders')
   const isEverywhereGone = (logs: string): boolean => !logs.includes('orders') && !logs.includes('missingNodes')
-  while (!isEverywhereGone(JSON.stringify(await api.ask('GET', '/logs')))) await pause(100)
+  await until(async () => isEverywhereGone(JSON.stringify(await api.ask('GET', '/logs'))))
 })

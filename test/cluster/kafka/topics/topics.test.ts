@@ -2,7 +2,6 @@
 // Topics as admin clients see them, on one node.
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import kafkajs, { type Admin, type Producer } from 'kafkajs'
 import { connectAsync } from 'mqtt'
 import { KAFKA_ERROR } from '../../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -22,6 +21,7 @@ import { DESCRIBE_PRODUCERS } from '../../../../src/protocol/kafka/topic/request
 import { METADATA } from '../../../../src/protocol/kafka/topic/request/metadata.ts'
 import { sentBatch } from '../../../unit/protocol/kafka/record/sent-batch.ts'
 import { ConnectorApi, PASSWORD } from '../../connector-api.ts'
+import { until } from '../../eventually.ts'
 import { type KafkaNode, startKafkaNode } from '../kafka-nodes.ts'
 import { WireClient } from '../wire-client.ts'
 
@@ -248,7 +248,7 @@ describe('topics on one node', () => {
     await admin.createTopics({ topics: [topic('compact'), topic('delete')] })
     await send('compact', 3)
     await send('delete', 3)
-    while ((await admin.fetchTopicOffsets('delete'))[0]?.low !== '3') await pause(100)
+    await until(async () => (await admin.fetchTopicOffsets('delete'))[0]?.low === '3')
     assert.equal((await admin.fetchTopicOffsets('compact'))[0]?.low, '0')
   })
 
@@ -266,7 +266,7 @@ describe('topics on one node', () => {
     const { topics } = await wire.call(DELETE_TOPICS, { topics: [{ id }, { name: 'never-there' }] })
     assert.deepEqual([topics[0]?.name, errorsOf(topics)], ['short-lived', [0, KAFKA_ERROR.unknownTopicOrPartition]])
     const hasLog = async () => JSON.stringify(await api.ask('GET', '/logs')).includes('short-lived')
-    while (await hasLog()) await pause(50)
+    await until(async () => !(await hasLog()))
     await admin.createTopics({ topics: [{ topic: 'short-lived' }] })
     assert.equal((await send('short-lived', 1))[0]?.baseOffset, '0')
   })
@@ -286,7 +286,7 @@ describe('topics on one node', () => {
       ['alarms', 'alarms/a'],
     ] as const) {
       await device.publishAsync(topic, 'on', { qos: 0 })
-      while (!(await admin.fetchTopicOffsets(view)).some(({ high, low }) => high !== low)) await pause(50)
+      await until(async () => (await admin.fetchTopicOffsets(view)).some(({ high, low }) => high !== low))
     }
   })
 })

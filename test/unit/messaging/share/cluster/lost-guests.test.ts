@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
 import type { HeldRecord } from '../../../../../src/messaging/share/held-record.ts'
-import { LOG, ShareCluster, type ShareNode, TestMember, until } from './share-cluster.ts'
+import { until } from '../../../../cluster/eventually.ts'
+import { LOG, ShareCluster, type ShareNode, TestMember } from './share-cluster.ts'
 
 const NAME = '$share/g/t'
 const SHARED = { name: NAME, group: 'g', filter: 't' }

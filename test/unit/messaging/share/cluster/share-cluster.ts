@@ -407,8 +407,3 @@ export class TestMember implements SharingMember {
     for (const number of new Set(held.map(({ group }) => group))) this.node.shares.group(number)?.resume()
   }
 }
-
-/** Waits without an end: the runner has one. */
-export async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 2))
-}

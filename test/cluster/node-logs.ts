@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+// Remembers the nodes that a test file has started, so that a failure can show the end of their logs.
+
+const NODES_MAX = 12
+const LINES_PER_NODE = 20
+
+const nodes: { readonly name: string; readonly read: () => string }[] = []
+
+export function rememberLog(name: string, read: () => string): void {
+  // The runner sends SIGTERM to a file that has exceeded its time.
+  if (nodes.length === 0) process.once('SIGTERM', () => process.stderr.write(nodeLogs(), () => process.exit(1)))
+  if (nodes.push({ name, read }) > NODES_MAX) nodes.shift()
+}
+
+/** The last lines of the most recently started nodes. */
+export function nodeLogs(): string {
+  return nodes.map(({ name, read }) => `--- log of ${name}\n${read().trimEnd().split('\n').slice(-LINES_PER_NODE).join('\n')}\n`).join('')
+}
