@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A reporter of node:test for scripts/run-tests.mjs: a line of JSON for each test that ended, for each warning, and for the end.
 //
-//   line := {outcome: passed | failed | skipped, name, error?} | {outcome: warning, error} | {outcome: end}
+//   line := {outcome: passed | failed | skipped, name, reason?, error?} | {outcome: warning, error} | {outcome: end}
 import { inspect } from 'node:util'
 
 // The reporter interface of node:test asks for a default export.
@@ -29,11 +29,15 @@ const line = (value) => `${JSON.stringify(value)}\n`
 function describe(type, data, names) {
   const error = data.details.error
   if (error?.failureType === 'subtestsFailed') return undefined
-  if (data.details.type === 'suite' && type === 'test:pass') return undefined
-  const isSkipped = data.skip !== undefined || data.todo !== undefined
+  const skip = data.skip ?? data.todo
+  // A failure stays one, even if the test has also declared itself skipped.
+  const isSkipped = skip !== undefined && type === 'test:pass'
+  // The tests of a skipped group never report, so the group has to.
+  if (data.details.type === 'suite' && type === 'test:pass' && !isSkipped) return undefined
   return {
     outcome: isSkipped ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed',
     name: names.join(' > '),
+    reason: typeof skip === 'string' ? skip : undefined,
     error: error === undefined ? undefined : inspect(error.cause ?? error, { colors: false, depth: 8 }),
   }
 }

@@ -58,7 +58,9 @@ function run(argv, cwd, timeoutMs) {
     }
     const deadline = setTimeout(() => {
       isTimedOut = true
-      killGroup(child)
+      // A file that has started nodes prints their logs on SIGTERM.
+      child.kill('SIGTERM')
+      setTimeout(killGroup, FLUSH_MS, child).unref()
     }, timeoutMs)
     const settle = (code, signal) => {
       clearTimeout(deadline)

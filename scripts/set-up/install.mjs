@@ -35,7 +35,11 @@ function readPackages(file) {
 /** Install scripts stay off: the only one there is would compile RocksDB without a word, which `provideRocksdb` does better. */
 export async function install(root, mention) {
   mention('set-up: installing packages from package-lock.json (npm ci)')
-  const result = await run([...npmCommand(), 'ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'], { cwd: root })
+  // During `npm install -g`, the environment tells every nested npm to work globally too.
+  const result = await run(
+    [...npmCommand(), 'ci', '--global=false', '--location=project', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'],
+    { cwd: root },
+  )
   if (result.code === 0) return
   throw new SetUpProblem(
     `npm ci did not succeed in ${root}\n\n${result.excerpt}\n`,

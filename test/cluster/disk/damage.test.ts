@@ -23,7 +23,7 @@ import {
   sampleDamages,
 } from './damage.ts'
 
-/** The same damages in every run, half of those that there are: each takes the start of a node. DAMAGE_SEED=n tries others. */
+/** Every kind of corruption is tried on every kind of file. DAMAGE_SEED=n chooses other files and offsets. */
 const SEED = Number(process.env['DAMAGE_SEED'] ?? 1)
 const REACTION_MS_MAX = 30_000
 const RETAINED_COUNT = 50
@@ -178,8 +178,7 @@ async function tryDamages(context: TestContext, content: Content, kinds?: readon
   assert.deepEqual(control, { kind: 'served', words: '' })
   for (const [fileKind, files] of filesByKind(content.directory)) {
     if (kinds !== undefined && !kinds.includes(fileKind)) continue
-    for (const [at, damage] of sampleDamages(random, content.directory, files).entries()) {
-      if (at % 2 !== SEED % 2) continue
+    for (const damage of sampleDamages(random, content.directory, files)) {
       const outcome = await tryDamage(context, join(root, 'data'), content, damage, random)
       const line = `${fileKind.padEnd(10)} ${describeDamage(damage).padEnd(48)} ${outcome.kind.padEnd(8)} ${outcome.words.slice(0, 150)}`
       context.diagnostic(line)

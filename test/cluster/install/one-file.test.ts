@@ -130,7 +130,7 @@ base = "dc=example"
     assert.match(read('etc/robustmq/config.toml'), /^data_path = "\/var\/lib\/robustmq"$/m)
     execFileSync('cmp', [executable, join(unpacked, 'usr/bin/robustmq')])
     for (const name of ['postinst', 'prerm', 'postrm']) execFileSync('sh', ['-n', join(unpacked, 'DEBIAN', name)])
-    if (spawnSync('systemd-analyze', ['--version']).error !== undefined) return
+    if (spawnSync('systemd-analyze', ['--version']).error !== undefined) return context.skip('there is no systemd-analyze here')
     const unit = join(unpacked, 'lib/systemd/system/robustmq.service')
     const { stderr } = spawnSync('systemd-analyze', ['verify', `--root=${unpacked}`, unit], { encoding: 'utf8' })
     assert.doesNotMatch(stderr, /robustmq\.service:\d+:/)

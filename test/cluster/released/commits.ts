@@ -12,14 +12,16 @@ export interface ReleasedCommit {
   readonly hasArchives?: boolean
 }
 
-/** Of a cluster, nodes of this version and of today's work together while they are exchanged. Replace it by that of each release. */
-export const CLUSTER_BEFORE = 'fd0164af4d4e120cd99dbfc0a551f741844fa09a'
+const FORMAT_2 = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
+
+/** A cluster on each of these commits is upgraded to today's program node by node. The first is the latest release. */
+export const ROLLING_UPGRADE_FROM: readonly string[] = [FORMAT_2, 'fd0164af4d4e120cd99dbfc0a551f741844fa09a']
 
 /** Add a row for each release and each new format, and remove none: a user may skip any number of versions. */
 export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: 'ef0abee52cf8341986c27b409a229de313509539',
-    reason: 'The first version that was handed to users. Until then formats could change without notice.',
+    reason: 'Format 1: the first release. Until then formats could change without notice.',
   },
   {
     commit: 'c2d138a05675c4ba82395fe4b4cadf9564b621e4',
@@ -29,6 +31,12 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: '9cbb32d7ba5a6e1af5c6192c7238a92646e52d4c',
     reason: 'The first with archives: their packs, and what logs know of them.',
+    hasKafka: true,
+    hasArchives: true,
+  },
+  {
+    commit: FORMAT_2,
+    reason: 'Format 2: the second release.',
     hasKafka: true,
     hasArchives: true,
   },

@@ -9,8 +9,7 @@ const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const CACHE = join(ROOT, '.released')
 /** What the program is made of; its tests are not needed. */
 const PARTS = ['package.json', 'package-lock.json', 'tsconfig.json', 'config.toml', 'src', 'roles']
-/** Development packages that compiling takes. */
-const COMPILER = /^node_modules\/(typescript|@types\/.*|undici-types)$/
+const COMPILER = join(ROOT, 'node_modules/typescript-native/bin/tsc')
 
 export interface ReleasedProgram {
   readonly executable: string
@@ -51,7 +50,7 @@ function build(commit: string, directory: string): void {
   execFileSync('tar', ['-x', '-C', directory], { input: archive })
   if (packagesFit(directory)) symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
   else execFileSync('npm', ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'], { cwd: directory, stdio: 'pipe' })
-  execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '-p', '.', '--noCheck'], { cwd: directory, stdio: 'pipe' })
+  execFileSync(process.execPath, [COMPILER, '-p', '.', '--noCheck'], { cwd: directory, stdio: 'pipe' })
 }
 
 interface LockedPackage {
@@ -64,7 +63,7 @@ interface LockedPackage {
 function packagesFit(directory: string): boolean {
   const installed = readPackages(join(ROOT, 'node_modules/.package-lock.json'))
   return Object.entries(readPackages(join(directory, 'package-lock.json')))
-    .filter(([place, { dev, optional }]) => place !== '' && optional !== true && (dev !== true || COMPILER.test(place)))
+    .filter(([place, { dev, optional }]) => place !== '' && optional !== true && dev !== true)
     .every(([place, { version }]) => installed[place]?.version === version)
 }
 

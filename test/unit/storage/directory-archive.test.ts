@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, renameSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -81,7 +81,7 @@ test('pages read each directory once, and none outside of their prefix', async (
 test('a directory that hangs leaves threads to the node and to other archives', async (context) => {
   const [path, backends] = [temporaryDirectory(context), new NodeBackends()]
   // To open a pipe blocks until somebody opens its other end.
-  execFileSync('mkfifo', [join(path, 'pipe')])
+  if (spawnSync('mkfifo', [join(path, 'pipe')]).status !== 0) return context.skip('it needs mkfifo')
   const store = openStore(context, { type: 'directory', path, timeout: '200ms' }, { backends })
   try {
     await Promise.all(Array.from({ length: 20 }, () => failure(store.read('pipe', FIRST), 'unreachable', /no answer within/)))
