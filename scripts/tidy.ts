@@ -35,8 +35,8 @@ const CHECKS: readonly Check[] = [
 
 const DIRECTORIES = ['src', 'roles', 'test', 'scripts', '.ci']
 const TEXT = /\.(ts|tsx|cts|mts|js|cjs|mjs|json|md|toml|yml|yaml|txt|proto|sh|html|css)$|(^|\/)[^.]+$|(^|\/)\.[^/]+$/
-/** Written by others: the lock file by npm, the license by its foundation. */
-const FOREIGN: readonly string[] = ['package-lock.json', 'LICENSE']
+/** Written by others: the lock file by npm, the license by its foundation, and the `.git` file of a worktree by git. */
+const FOREIGN: readonly string[] = ['package-lock.json', 'LICENSE', '.git']
 
 function readTree(root: string): readonly TextFile[] {
   const below = DIRECTORIES.flatMap((directory) => listFiles(root, directory))
