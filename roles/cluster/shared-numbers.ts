@@ -82,7 +82,9 @@ async function askMember(
 ): Promise<string | undefined> {
   try {
     const { members } = await admin.members()
-    for (const { node, address } of members) if (address !== '' && !addresses.has(node)) addresses.set(node, address)
+    // A member that has never started may itself be waiting for these numbers.
+    for (const { node, address, programVersion } of members)
+      if (programVersion > 0 && address !== '' && !addresses.has(node)) addresses.set(node, address)
     for (const [path, value] of await admin.numbers()) numbers.set(path, value)
     return undefined
   } catch (error) {

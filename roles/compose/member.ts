@@ -102,7 +102,8 @@ export function composeMember(
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
   const own = { node: nodeId, boot: bootEpoch, server, client, knowsPassingProbes: () => service.knowsPassingProbes }
-  const options = { ...own, lives: livesOf(service, standing), others, members: conf, replicas, ...catalogue }
+  const logHosts: Placement['logHosts'] = () => placement.logHosts()
+  const options = { ...own, lives: livesOf(service, standing), others, members: conf, logHosts, replicas, ...catalogue }
   const stripes: RaftGroup[] = []
   const shared = { founders, groups: stripes, options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
@@ -114,7 +115,9 @@ export function composeMember(
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, { side, replicas })
   const logs = (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()]
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
-  const placed = { meta: groups, logs, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
+  const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, STANDING_MS).status()
+  const all = { meta: groups, stripes, logs, statusOf }
+  const placed = { ...all, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
   const placement: Placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
   serveMembership(server, config, service, placed, placement)
   // It goes on while the host waits for others.

@@ -6,12 +6,16 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
-import { BrokerNodes, type MetaService, NodeDuties } from '#meta'
-import { LeaderSpread, MemberMatch, type RaftGroup, type ReplicaHoldings } from '#raft'
+import { BrokerNodes, type MetaService, NodeDuties, StripeBootstrap } from '#meta'
+import { type GroupMembers, LeaderSpread, MemberMatch, type RaftGroup, type ReplicaHoldings } from '#raft'
 
 export interface PlacedGroups {
   /** Of the metadata: the first one is that which all others follow. */
   readonly meta: readonly RaftGroup[]
+  /** The logs that every cluster has from the beginning. */
+  readonly stripes: readonly RaftGroup[]
+  /** The groups as another node sees them. */
+  readonly statusOf: (node: number) => ReturnType<MetaAdminClient['status']>
   /** Those of now. */
   readonly logs: () => readonly RaftGroup[]
   /** How many nodes are to vote in a log. */
@@ -27,6 +31,10 @@ export interface Placement {
   /** They need the metadata. */
   readonly late: readonly Component[]
   readonly nodes: Pick<MetaAdminClient, 'admitBroker' | 'drain'>
+  /** The engines that may vote in a new log, and the other nodes that follow it. */
+  readonly logHosts: () => GroupMembers
+  /** A member that has not reported its roles counts as having all. */
+  readonly rolesOf: (node: number) => readonly string[]
   /** Engines whose disks are nearly full. */
   readonly fullNodes: () => readonly number[]
   /** Lets go of a node without data that has ended. */
@@ -41,7 +49,7 @@ export function composePlacement(
   { tables, members }: MetaService,
   standing: ClusterStanding,
   alarms: Alarms,
-  { meta, logs, votesMax, holdings, spareAfterMs }: PlacedGroups,
+  { meta, stripes, statusOf, logs, votesMax, holdings, spareAfterMs }: PlacedGroups,
   isWorker: boolean,
 ): Placement {
   const [metadata] = meta as readonly [RaftGroup, ...RaftGroup[]]
@@ -56,16 +64,19 @@ export function composePlacement(
     replaceAfterMs: () => cluster.replaceAfter,
   })
   const brokers = new BrokerNodes(ports, nodeId, tables, members, lives, meta, !isWorker)
+  const bootstrap = { self: nodeId, stripes, votesMax, statusOf, members: () => duties.memberRoles() }
   return {
     early: [
       new LeaderSpread(ports, nodeId, () => [...meta, ...logs()], duties),
       new MemberMatch(ports, { groups: logs, placesOf: (group) => duties.placesOf(group, votesMax(group)), holdings, spareAfterMs }),
     ],
-    late: [duties, brokers],
+    late: [duties, brokers, ...(roles.includes('engine') ? [new StripeBootstrap(ports, tables, bootstrap)] : [])],
     nodes: {
       admitBroker: (address) => brokers.admit(address),
       drain: (node, isDrained) => (isDrained ? duties.drain(node) : duties.undrain(node)),
     },
+    logHosts: () => duties.logHosts(),
+    rolesOf: (node) => duties.rolesOf(node),
     fullNodes: () => duties.fullEngines(),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,

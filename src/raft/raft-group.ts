@@ -51,6 +51,13 @@ export interface RaftGroup {
   status(): GroupStatus
   /** Whether that replica takes entries as they come, and has those up to `index` on its disk. Only the leader knows; others say no. */
   follows(node: NodeId, index: LogIndex): boolean
+  /** Whether this replica has never taken part in an election or heard from a leader. */
+  readonly canBootstrap: boolean
+  /**
+   * Commits `voters`, which include this node, to the local log without a quorum. The caller guarantees that the present voters can never elect a leader, that all
+   * other replicas are empty, and that no other node does the same.
+   */
+  bootstrap(voters: readonly NodeId[]): void
   /** Only on the leader. Resolves when the change is committed and in effect. Rejects with notLeader, conflict, invalid or outcomeUnknown. */
   changeMembers(change: ConfChange): Promise<void>
   /** Only on the leader. Resolves when this replica leads no more. Rejects with notLeader, invalid or outcomeUnknown. */

@@ -2,6 +2,7 @@
 // What a group is when a node starts: as the log store has it, or new. A log and a state that do not fit together are damage.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { BOOTSTRAP_TERM } from './core/bootstrap.ts'
 import { type ConfChange, encodeConfChange } from './core/conf-change.ts'
 import {
   CONF_NONE,
@@ -14,15 +15,12 @@ import {
   NODE_NONE,
   type NodeId,
   START_NONE,
-  type Term,
 } from './core/message.ts'
 import type { GroupWrite, LogStore, RecoveredGroup } from './log-store.ts'
 
 const REMEDY =
   'Restore the data directory from a copy in which log and state are of the same moment, or remove it to begin anew and lose its content. ' +
   'One of several nodes is replaced by a new one instead.'
-
-const FIRST_TERM: Term = 1
 
 /** A group that no log knows, with this node as the only voter. */
 export function newGroup(group: GroupId, node: NodeId): RecoveredGroup {
@@ -45,8 +43,8 @@ export function newReplicatedGroup(
   const operations = (kind: 'addVoter' | 'addLearner', nodes: readonly NodeId[]): ConfChange =>
     [...nodes].sort((a, b) => a - b).map((member) => ({ kind, node: member }))
   const data = encodeConfChange([...operations('addVoter', voters), ...operations('addLearner', learners)])
-  const first: Entry = { index: start.index + 1, term: FIRST_TERM, kind: 'conf', data }
-  const hardState = { term: FIRST_TERM, vote: NODE_NONE, commit: first.index }
+  const first: Entry = { index: start.index + 1, term: BOOTSTRAP_TERM, kind: 'conf', data }
+  const hardState = { term: BOOTSTRAP_TERM, vote: NODE_NONE, commit: first.index }
   return { group, hardState, start, lastIndex: first.index, confEntries: [first] }
 }
 

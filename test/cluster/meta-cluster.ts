@@ -11,6 +11,7 @@ import { ClusterKvClient, RpcAdminClient, RpcKvClient } from '#meta'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { createOperatorClient, type OperatorClient } from '#server'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
+import { eventually } from './eventually.ts'
 import { pretending, type Release } from './release.ts'
 import { freePort, ServerProcess, type TestLife, temporaryDirectory } from './server-process.ts'
 
@@ -36,6 +37,18 @@ export interface MetaClusterOptions {
   readonly release?: Release
 }
 
+/** The roles of each node, as in 'meta,engine'. Node ids count from 1 through the founders and then the joiners. */
+export interface RoleLayout {
+  /** The nodes of meta_addrs. */
+  readonly founders: readonly string[]
+  /** Added with `ctl cluster add`, and promoted if they have the meta role. */
+  readonly joiners?: readonly string[]
+  /** Number of nodes with the broker role alone. */
+  readonly brokers?: number
+}
+
+export const SPLIT_LAYOUT: RoleLayout = { founders: ['meta', 'meta', 'meta'], joiners: ['engine', 'engine', 'engine'], brokers: 2 }
+
 /** How a command of the operator went. */
 export interface CommandOutcome {
   readonly code: number | string
@@ -55,9 +68,11 @@ export class MetaCluster {
   readonly #config: string | undefined
   readonly #reach: MetaClusterOptions['reach']
   readonly #founders: readonly number[]
+  #brokers: readonly ServerProcess[] = []
 
-  static async start(context: TestLife, options: MetaClusterOptions = {}): Promise<MetaCluster> {
-    const { nodes = 3, reach, release, executable } = options
+  /** Chooses the addresses of the founders and starts no process. */
+  static async plan(context: TestLife, options: MetaClusterOptions = {}): Promise<MetaCluster> {
+    const { nodes = 3, reach } = options
     const ports = new Map<number, number>()
     const reached = new Map<number, string>()
     for (let node = 1; node <= nodes; node++) {
@@ -65,11 +80,44 @@ export class MetaCluster {
       ports.set(node, port)
       reached.set(node, (await reach?.(node, port)) ?? `127.0.0.1:${port}`)
     }
-    const cluster = new MetaCluster(context, ports, reached, options)
+    return new MetaCluster(context, ports, reached, options)
+  }
+
+  static async start(context: TestLife, options: MetaClusterOptions = {}): Promise<MetaCluster> {
+    const { release, executable } = options
+    const cluster = await MetaCluster.plan(context, options)
     await options.prepare?.(cluster.directoryOf(1))
     if (options.isAlone === true) await cluster.#spawn(1, [])
-    else await Promise.all([...ports.keys()].map((node) => cluster.spawn(node, release, executable)))
-    await Promise.all([...ports.keys()].map((node) => cluster.process(node).untilReady()))
+    else await Promise.all(cluster.nodes.map((node) => cluster.spawn(node, release, executable)))
+    await Promise.all(cluster.nodes.map((node) => cluster.process(node).untilReady()))
+    return cluster
+  }
+
+  /** Resolves when every node is ready and every log has a leader and all its voters. `settings` and `config` apply to the brokers too. */
+  static async startLayout(
+    context: TestLife,
+    { founders, joiners = [], brokers = 0 }: RoleLayout,
+    options: Pick<MetaClusterOptions, 'settings' | 'settingsOf' | 'config' | 'reach'> = {},
+  ): Promise<MetaCluster> {
+    const roles = [...founders, ...joiners]
+    const settingsOf = (node: number): readonly string[] => [`roles=${roles[node - 1] ?? 'meta'}`, ...(options.settingsOf?.(node) ?? [])]
+    const cluster = await MetaCluster.plan(context, { ...options, nodes: founders.length, settingsOf })
+    const having = (role: string): readonly number[] => cluster.nodes.filter((node) => roles[node - 1]?.includes(role))
+    await Promise.all(cluster.nodes.map((node) => cluster.spawn(node)))
+    await cluster.leader()
+    for (let node = founders.length + 1; node <= roles.length; node++) {
+      await cluster.spawnJoiner(node, 1)
+      await cluster.mustCtl('add', String(node), cluster.addressOf(node))
+    }
+    const promoted = having('meta').filter((node) => node > founders.length)
+    if (promoted.length > 0) await cluster.mustCtl('promote', ...promoted.map(String))
+    cluster.#brokers = await Promise.all(Array.from({ length: brokers }, (_, at) => cluster.spawnBroker(`broker${at + 1}`, options)))
+    await Promise.all([...cluster.#processes.values(), ...cluster.brokers].map((process) => process.untilReady()))
+    const engines = having('engine')
+    await eventually(async () => {
+      for (const { group, leader, voters, votesMax } of (await Promise.all(engines.map((node) => cluster.status(node)))).flat())
+        assert.ok(leader !== 0 && voters.length >= Math.min(votesMax, engines.length), `group ${group} has a leader and all its voters`)
+    })
     return cluster
   }
 
@@ -101,6 +149,11 @@ export class MetaCluster {
     return [...this.#ports.keys()]
   }
 
+  /** The broker-only nodes of the layout. */
+  get brokers(): readonly ServerProcess[] {
+    return this.#brokers
+  }
+
   process(node: number): ServerProcess {
     const found = this.#processes.get(node)
     assert.ok(found, `node ${node} was started`)
@@ -129,12 +182,19 @@ export class MetaCluster {
   }
 
   /** Starts a node that has no data and serves clients. It is given its id by the cluster. */
-  async spawnBroker(name: string): Promise<ServerProcess> {
+  async spawnBroker(name: string, { settings = [], config }: Pick<MetaClusterOptions, 'settings' | 'config'> = {}): Promise<ServerProcess> {
     const directory = `${this.#directory}/${name}`
     mkdirSync(directory, { recursive: true })
     return await ServerProcess.spawn({
       directory,
-      settings: ['roles=broker', `grpc_port=${await freePort()}`, `cluster.secret=${SECRET}`, `meta_addrs=${this.#addresses()}`],
+      ...(config !== undefined && { config }),
+      settings: [
+        ...settings,
+        'roles=broker',
+        `grpc_port=${await freePort()}`,
+        `cluster.secret=${SECRET}`,
+        `meta_addrs=${this.#addresses()}`,
+      ],
       context: this.#context,
     })
   }
@@ -149,6 +209,13 @@ export class MetaCluster {
     const command = await ServerProcess.run(['ctl', 'cluster', ...settings.flatMap((setting) => ['--set', setting]), ...words])
     const code = await command.exited
     return { code, stdout: command.stdout, stderr: command.stderr }
+  }
+
+  /** As `ctl`, for a command that must succeed. Resolves with its output. */
+  async mustCtl(...words: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.ctl(...words)
+    assert.equal(code, 0, stderr)
+    return stdout
   }
 
   async #spawn(node: number, settings: readonly string[], release?: Release, executable?: string): Promise<ServerProcess> {

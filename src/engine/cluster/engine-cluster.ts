@@ -33,6 +33,8 @@ export interface EngineClusterOptions {
   readonly others: () => readonly NodeId[]
   /** Those that have a vote in the metadata, and those that learn. */
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
+  /** The engines that may vote in a new log, and the other nodes that follow it. */
+  readonly logHosts: () => GroupMembers
   /** Which logs there are beside the stripes of the beginning. */
   readonly directory: LogDirectory
   /** How many nodes are to vote on what is published to a topic. */
@@ -139,10 +141,11 @@ export class EngineCluster {
     this.#fences.remove(log)
   }
 
-  /** Where a new log is to be. Nodes that answer vote before those that do not, and another one stands first for election each time; with `isLedHere` this node does, if it can. */
+  /** Where a new log is to be. Nodes that answer vote before those that do not, and another one stands first for election each time; with `isLedHere` this node does, if it can. Throws notReady without engines. */
   replicate(replicas: number, isLedHere = false): LogReplication {
-    const { node, members } = this.#options
-    const { voters, learners } = members()
+    const { node, logHosts } = this.#options
+    const { voters, learners } = logHosts()
+    if (voters.length === 0) throw new PlatformError(ERROR_CODES.notReady, 'the cluster has no engine to store a new log yet')
     const ascending = [...voters].sort((a, b) => a - b)
     const able = ascending.filter((voter) => voter === node || this.passing.answers(voter))
     const first = isLedHere && able.includes(node) ? able.indexOf(node) : this.#placed++ % Math.max(1, able.length)

@@ -8,7 +8,7 @@ import { Rounds } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import { type ConfState, type GroupPlaces, inTurn, type LeaderPlaces } from '#raft'
+import { type ConfState, type GroupMembers, type GroupPlaces, inTurn, type LeaderPlaces } from '#raft'
 import type { NodeLives } from './broker-nodes.ts'
 
 const ROUND_MS = 1_000
@@ -26,6 +26,15 @@ export interface NodeDuty {
 /** 'operator': until the operator says otherwise. 'away': until the node is back. */
 export interface Draining {
   readonly by: 'operator' | 'away'
+}
+
+/** The members of the cluster by the roles that they have reported. */
+export interface MemberRoles {
+  readonly engines: readonly NodeId[]
+  /** Engines that may vote in logs. */
+  readonly eligible: readonly NodeId[]
+  /** Metadata voters that have never started, so that their roles are unknown. */
+  readonly unreported: readonly NodeId[]
 }
 
 export interface DutiesView {
@@ -64,6 +73,7 @@ export class NodeDuties implements Component, LeaderPlaces {
   async start(): Promise<void> {
     await this.#duties.follow(() => undefined)
     await this.#drained.follow(() => undefined)
+    await this.#round()
     this.#rounds.start()
   }
 
@@ -98,6 +108,27 @@ export class NodeDuties implements Component, LeaderPlaces {
     return [...voters, ...learners].filter((node) => isFull(String(node)) && this.#has(node, 'engine'))
   }
 
+  memberRoles(): MemberRoles {
+    const { voters, learners } = this.#view.conf()
+    const hasReported = (node: NodeId): boolean => this.#duties.entries.has(String(node))
+    const engines = [...voters, ...learners].filter((node) => hasReported(node) && this.#has(node, 'engine'))
+    return {
+      engines,
+      eligible: engines.filter((node) => this.#mayVote(node, voters)),
+      unreported: voters.filter((node) => !hasReported(node)),
+    }
+  }
+
+  /** The nodes that may vote in a new log, and the others that follow it. There are no voters until a quorum of the metadata has reported its roles. */
+  logHosts(): GroupMembers {
+    const { voters, learners } = this.#view.conf()
+    const { eligible, unreported } = this.memberRoles()
+    return {
+      voters: unreported.length < voters.length / 2 ? eligible : [],
+      learners: [...voters, ...learners].filter((node) => !eligible.includes(node) && hasLogs(this.rolesOf(node))),
+    }
+  }
+
   orderOf({ id, conf }: { readonly id: number; readonly conf: ConfState }): readonly NodeId[] {
     return [...(this.#places(id)?.candidates ?? []), ...inTurn(conf.voters, id)]
   }
@@ -120,18 +151,21 @@ export class NodeDuties implements Component, LeaderPlaces {
     const { voters, learners, outgoing } = this.#view.conf()
     if (voters.length === 0 || outgoing.length > 0) return undefined
     const members = [...voters, ...learners]
-    const engines = members.filter((node) => !isBrokerNode(node) && this.#has(node, 'engine'))
-    // One that was given the metadata to keep votes there first: until then it may not be there yet.
-    const mayVote = (node: NodeId): boolean => voters.includes(node) || !this.#has(node, 'meta')
+    const engines = members.filter((node) => this.#has(node, 'engine'))
     const inOrder = (nodes: readonly NodeId[]): readonly NodeId[] => {
       const turn = inTurn(nodes, group)
       return [...turn.filter((node) => !this.#isDrained(node)), ...turn.filter((node) => this.#isDrained(node))]
     }
     return {
       engines: inOrder(engines),
-      candidates: inOrder(engines.filter(mayVote)),
-      followers: members.filter((node) => hasLogs(this.#rolesOf(node))),
+      candidates: inOrder(engines.filter((node) => this.#mayVote(node, voters))),
+      followers: members.filter((node) => hasLogs(this.rolesOf(node))),
     }
+  }
+
+  /** An engine that also has the meta role votes in logs only after it was promoted in the metadata. */
+  #mayVote(engine: NodeId, metadataVoters: readonly NodeId[]): boolean {
+    return metadataVoters.includes(engine) || !this.#has(engine, 'meta')
   }
 
   #isDrained(node: NodeId): boolean {
@@ -139,11 +173,12 @@ export class NodeDuties implements Component, LeaderPlaces {
   }
 
   #has(node: NodeId, role: string): boolean {
-    return this.#rolesOf(node).includes(role)
+    return this.rolesOf(node).includes(role)
   }
 
   /** A node that has not told its roles yet, or is of a version that does not, has all. */
-  #rolesOf(node: NodeId): readonly string[] {
+  rolesOf(node: NodeId): readonly string[] {
+    if (isBrokerNode(node)) return ['broker']
     return this.#duties.entries.get(String(node))?.roles ?? ALL_ROLES
   }
 

@@ -3,7 +3,8 @@
 // what may be sent at once (R1). No clock, no promise, no I/O: the same inputs always give the same outputs.
 import { assert, assertNever } from '#base/assert'
 import { acknowledgement } from './answer.ts'
-import type { ConfChange } from './conf-change.ts'
+import { BOOTSTRAP_TERM, bootstrapChanges } from './bootstrap.ts'
+import { type ConfChange, encodeConfChange } from './conf-change.ts'
 import { Follower } from './follower.ts'
 import { Leadership } from './leader/leadership.ts'
 import type { ReadResult } from './leader/read-index.ts'
@@ -237,6 +238,20 @@ export class RaftCore {
     const reason = this.#leadership.confRefusal(change)
     if (reason !== undefined) return { kind: 'refused', reason }
     return { kind: 'appended', index: this.#leadership.appendConf(change), term: this.term }
+  }
+
+  get canBootstrap(): boolean {
+    return this.term <= BOOTSTRAP_TERM && this.applied === this.commit
+  }
+
+  /** See `RaftGroup.bootstrap`. */
+  bootstrap(voters: readonly NodeId[]): void {
+    assert(this.canBootstrap && voters.includes(this.#node), 'a voter bootstraps a group that never had an election')
+    if (this.term < BOOTSTRAP_TERM) this.#follow(BOOTSTRAP_TERM)
+    // Uncommitted entries are those of an earlier call whose commit index a crash has lost.
+    const changes = this.lastIndex > this.commit ? [] : bootstrapChanges(this.conf, voters)
+    for (const change of changes) this.#membership.appended(this.#log.append(BOOTSTRAP_TERM, 'conf', encodeConfChange(change)).index)
+    this.#log.commitTo(this.lastIndex)
   }
 
   /** To be called for each committed entry of kind 'conf', in order, before `appliedTo` of it. Returns the configuration from now on. */

@@ -134,6 +134,17 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return this.#requests.readIndex()
   }
 
+  get canBootstrap(): boolean {
+    return this.#core?.canBootstrap ?? false
+  }
+
+  bootstrap(voters: readonly NodeId[]): void {
+    const core = this.#restored()
+    core.bootstrap(voters)
+    this.#touch(core)
+    this.applyCommitted()
+  }
+
   changeMembers(change: ConfChange): Promise<void> {
     return this.#requests.changeMembers(change)
   }

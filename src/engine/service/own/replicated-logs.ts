@@ -228,7 +228,8 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     const replicas = stripeNamed(name)?.replicas ?? cluster.replicasOf(name)
     const createdAtMs = this.#ports.clock.realtime()
     wanted.isUnderWay = true
-    const entry = { firstId: this.#table.firstIndependent, storage, topic: name, createdAtMs, replication: cluster.replicate(replicas) }
+    const entry = { firstId: this.#table.firstIndependent, storage, topic: name, createdAtMs }
+    const enter = async (): Promise<unknown> => await directory.enter({ ...entry, replication: cluster.replicate(replicas) })
     const over = (reason: string): void => {
       wanted.isUnderWay = false
       if (this.#wantedById.get(wanted.id) !== wanted) return
@@ -236,7 +237,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
       reject(appends, 'busy')
     }
     void this.#track(
-      directory.enter(entry).then(
+      enter().then(
         () => over('it was removed at once'),
         (error: unknown) => {
           if (!isPlatformError(error)) throw error

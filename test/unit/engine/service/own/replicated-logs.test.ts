@@ -59,6 +59,7 @@ const startNode = (
       client: {} as RpcClient,
       others: () => [],
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
+      logHosts: () => ({ voters: [1, 2, 3], learners: [4] }),
       directory,
       replicas,
       knowsPartitions: () => directory.knowsPartitions,
