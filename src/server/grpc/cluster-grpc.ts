@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // All that a node needs to talk to the others, put together. The server starts before what it serves, and stops after it.
 import type { Metrics } from '#base/port/metrics'
-import type { PeerTransport } from '#base/port/peer-transport'
+import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { GrpcClient } from './grpc-client.ts'
 import { GrpcMetrics } from './grpc-metrics.ts'
@@ -22,6 +22,8 @@ export interface ClusterGrpc {
   /** Also tells `client` where nodes are: both know the peers of its `setPeers`. */
   readonly transport: PeerTransport
   readonly client: RpcClient
+  /** The relay of each peer that is not reached directly. */
+  readonly relays: () => ReadonlyMap<NodeId, NodeId>
   /** Lets new nodes in that have a join token. */
   readonly joins: JoinOffice
 }
@@ -52,9 +54,11 @@ export function createClusterGrpc(
   const server = new GrpcServer(ports.clock, logger, registry, reception, metrics, certificates, options)
   const { messageBytesMax, directSocket } = options
   const pool = new GrpcPool({ ...ports, logger }, registry, { protection, messageBytesMax, directSocket }, metrics)
+  const transport = new GrpcTransport({ ...ports, logger }, server, reception, pool, metrics)
   return {
     server,
-    transport: new GrpcTransport(logger, server, reception, pool, metrics),
+    transport,
+    relays: () => transport.relays,
     client: new GrpcClient(pool),
     joins: new JoinOffice(server, secret),
   }

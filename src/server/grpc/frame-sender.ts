@@ -53,6 +53,11 @@ export class FrameSender {
     this.#open()
   }
 
+  /** Whether the stream is open and the peer's keepalives arrive. */
+  get isResponsive(): boolean {
+    return this.#stream !== undefined && this.#stream.isSilent !== true
+  }
+
   /** A frame is dropped when there is no room for it; however large, it is taken when nothing else waits. */
   send(frame: Gathered): void {
     const bytes = byteCountOf(frame)

@@ -92,6 +92,18 @@ export class GrpcPool {
     }
   }
 
+  /** Whether the network carries a handshake to `address`. A refusal is an answer too: another route would not change it. */
+  async probe(to: NodeId, address: string): Promise<boolean> {
+    try {
+      const link = await GrpcLink.open(this.#ports, this.#registry, to, address, this.#options)
+      link.close()
+      return true
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return error.code !== ERROR_CODES.unreachable
+    }
+  }
+
   /** The connection to a node that all calls share. Rejects as `connect` does, and at once while the node is known to be out of reach. */
   callLink(to: NodeId): Promise<GrpcLink> {
     const entry = this.#entry(to)

@@ -14,6 +14,7 @@ import type { ServerCall } from './grpc-call.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import type { GrpcPool } from './grpc-pool.ts'
 import { forNodesOnly, type GrpcServer } from './grpc-server.ts'
+import { Relay, type RelayPorts } from './relay/relay.ts'
 import { Guests } from './trust/guests.ts'
 import { isNode, type Reception, type Session } from './trust/reception.ts'
 import { decodeFrames } from './wire/peer-codec.ts'
@@ -36,6 +37,7 @@ export class GrpcTransport implements PeerTransport {
   readonly #reception: Reception
   readonly #pool: GrpcPool
   readonly #metrics: GrpcMetrics
+  readonly #relay: Relay
   readonly #peers = new Map<NodeId, Peer>()
   /** As they were set. */
   #addresses: ReadonlyMap<NodeId, string> = new Map()
@@ -43,20 +45,34 @@ export class GrpcTransport implements PeerTransport {
   #handler: TransportHandler | undefined
   readonly #snapshots = { in: 0, out: 0 }
 
-  constructor(logger: Logger, server: GrpcServer, reception: Reception, pool: GrpcPool, metrics: GrpcMetrics) {
-    this.#logger = logger
+  constructor(ports: RelayPorts, server: GrpcServer, reception: Reception, pool: GrpcPool, metrics: GrpcMetrics) {
+    this.#logger = ports.logger
     this.#server = server
     this.#reception = reception
     this.#pool = pool
     this.#metrics = metrics
+    this.#relay = new Relay(ports, server, pool, {
+      addresses: () => this.#knownAddresses(),
+      isResponsive: (node) => this.#peers.get(node)?.senders.control.isResponsive === true,
+      onRerouted: (node) => {
+        this.#reach()
+        this.#handler?.onUnreachable(node)
+      },
+    })
     server.handleWire(FRAMES_CALL, (wire, session) => this.#receiveFrames(wire, session))
     server.handleOfNodes('Peer/Snapshot', (call, session) => void this.#receiveSnapshot(call, session))
+  }
+
+  /** The relay of each peer that is not reached directly. */
+  get relays(): ReadonlyMap<NodeId, NodeId> {
+    return this.#relay.relays
   }
 
   start(handler: TransportHandler): Promise<void> {
     assert(this.#handler === undefined, 'a transport is started once')
     this.#handler = handler
     this.#reach()
+    this.#relay.start()
     return Promise.resolve()
   }
 
@@ -88,14 +104,19 @@ export class GrpcTransport implements PeerTransport {
 
   stop(): Promise<void> {
     this.#handler = undefined
+    this.#relay.stop()
     for (const peer of this.#peers.values()) disconnect(peer)
     this.#peers.clear()
     return Promise.resolve()
   }
 
   /** An address that was set counts more than what a guest says. */
+  #knownAddresses(): ReadonlyMap<NodeId, string> {
+    return new Map([...this.#guests.addresses, ...this.#addresses])
+  }
+
   #reach(): void {
-    const addresses = new Map([...this.#guests.addresses, ...this.#addresses])
+    const addresses = new Map([...this.#knownAddresses()].map(([node, address]) => [node, this.#relay.entranceTo(node) ?? address]))
     this.#pool.setPeers(addresses)
     if (this.#handler !== undefined) this.#connect(addresses)
   }

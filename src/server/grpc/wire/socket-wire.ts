@@ -80,6 +80,10 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#timer = clock.after(LOOK_MS, this.#look)
   }
 
+  get isSilent(): boolean {
+    return this.#silentLooks > 1
+  }
+
   listen(listener: WireListener): void {
     this.#listener = listener
     this.#direct.read(this.#read)

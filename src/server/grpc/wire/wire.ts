@@ -27,6 +27,8 @@ export interface Wire {
 }
 
 export interface CallerWire extends Wire {
+  /** The other node has missed a keepalive. Absent where gRPC handles keepalives. */
+  readonly isSilent?: boolean
   /** Breaks it off. The listener is told nothing more. */
   cancel(): void
 }

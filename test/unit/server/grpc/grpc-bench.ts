@@ -54,6 +54,7 @@ export class BenchNode {
   readonly transport: PeerTransport
   readonly client: RpcClient
   readonly server: GrpcServer
+  readonly relays: () => ReadonlyMap<NodeId, NodeId>
   readonly known: RememberedPeers
   readonly frames: { readonly from: NodeId; readonly frame: Buffer }[] = []
   readonly unreachable: NodeId[] = []
@@ -120,6 +121,7 @@ export class BenchNode {
     this.transport = grpc.transport
     this.client = grpc.client
     this.server = grpc.server
+    this.relays = grpc.relays
   }
 
   get address(): string {
