@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the operator's commands need of the outside: the terminal, the file of logins, and a node's own configuration.
+import { onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ConfiguredNode, Shell } from '#cli'
+import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
 import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendHttp } from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
 import { askPassword } from './typed-password.ts'
@@ -45,17 +47,22 @@ export function openShell({ environment, input, output, errors }: Terminal, load
   }
 }
 
-async function nodeOf({ httpHost, httpPort, dataPath, admin }: Config): Promise<ConfiguredNode> {
+async function nodeOf({ httpHost, httpPort, dataPath, roles, admin }: Config): Promise<ConfiguredNode> {
   if (httpPort === 0) throw new PlatformError(ERROR_CODES.configInvalid, 'http_port = 0 turns the admin API of this node off')
   const anywhere = httpHost === '0.0.0.0' ? '127.0.0.1' : httpHost === '::' ? '::1' : httpHost
   const url = `http://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
-  if (admin.password !== '') return { url, password: admin.password, problem: '' }
+  const directory = onlyServesClients(roles) ? `${dataPath}/broker` : dataPath
+  const { text: token, problem } = await readCredential(`${directory}/${ADMIN_TOKEN_FILE}`)
+  const password = admin.password || (await readCredential(`${directory}/${ADMIN_PASSWORD_FILE}`)).text
+  return { url, token, password, problem: problem ?? `The node at ${url} does not use the data in ${dataPath}` }
+}
+
+async function readCredential(path: string): Promise<{ readonly text?: string; readonly problem?: string }> {
   try {
-    const text = await new NodeFileReader().read(`${dataPath}/admin-password`)
-    return { url, password: text.toString().trimEnd(), problem: '' }
+    return { text: (await new NodeFileReader().read(path)).toString().trimEnd() }
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    return { url, password: undefined, problem: error.message }
+    return { problem: error.message }
   }
 }
 

@@ -97,7 +97,7 @@ export function composeAdmin(
   const apiOptions: ApiOptions = {
     clock,
     logger,
-    identify: (authorization, address) => access.identify(authorization, address),
+    identify: (...request) => access.identify(...request),
     addressOf: (context) => getConnInfo(context).remote.address ?? '',
     commandLineOf,
     takesMessages: ingest !== undefined,
@@ -133,7 +133,7 @@ export function composeAdmin(
       }),
   }
   return {
-    server: [new HttpServer(clock, options, app.fetch)],
+    server: [access.localToken, new HttpServer(clock, options, app.fetch)],
     access: [access, ...followers],
   }
 }

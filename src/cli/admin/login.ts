@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who asks: a token of the environment, the login that is kept for the address, or on the machine of the node the password that the node itself wrote.
+// Who asks: a token of the environment, the login that is kept for the address, or on the machine of the node the local token or password in its data directory.
 // The file of logins: {"url": the last address, "logins": {address: {"username", "token", "expiresAt"}}}. A token is sent to its own address only.
+import { must } from '#base/assert'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type Answer, callAdmin, type Target } from './admin-client.ts'
 import { type CommonOptions, findCommand } from './command-line.ts'
@@ -46,8 +47,16 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
   if (token !== undefined) return found({ url, token, advice: `${url} does not accept ROBUSTMQ_TOKEN: it is wrong, or has expired` })
   const login = (await readLogins(shell)).logins[url]
   const again = `log in with: robustmq ctl login${url === URL_DEFAULT ? '' : ` --url ${url}`}`
-  if (login !== undefined && (parseRfc3339(login.expiresAt) ?? 0) > shell.clock.realtime())
-    return found({ url, token: login.token, advice: `the login of ${login.username} at ${url} is not valid any more: ${again}` })
+  const isCurrent = login !== undefined && (parseRfc3339(login.expiresAt) ?? 0) > shell.clock.realtime()
+  const kept = isCurrent
+    ? { url, token: login.token, advice: `the login of ${login.username} at ${url} is not valid any more: ${again}` }
+    : undefined
+  if (node?.token !== undefined) {
+    // A kept login may have ended with a password reset, and a node without a quorum cannot check it.
+    for (const target of [kept, { url, token: node.token, advice: `the node at ${url} has restarted: repeat the command` }])
+      if (target !== undefined && (await isAccepted(shell, target))) return found(target)
+  }
+  if (kept !== undefined) return found(kept)
   if (node?.password !== undefined) {
     const answer = await logIn(shell, url, FIRST_OPERATOR, node.password)
     if (answer.kind === 'done') return found({ url, token: answer.login.token, advice: again })
@@ -60,6 +69,11 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
 }
 
 const found = (target: Target): Found => ({ kind: 'target', target })
+
+async function isAccepted(shell: Shell, target: Target): Promise<boolean> {
+  const command = must(findCommand('me show'), 'the table of commands has "me show"')
+  return (await callAdmin(shell, target, command, { method: 'GET', path: '/me', query: {}, body: undefined })).kind === 'done'
+}
 
 /** A login that is not kept yet. */
 export async function logIn(

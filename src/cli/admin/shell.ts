@@ -6,9 +6,11 @@ import type { AdminRequest, HttpOutcome } from '#base/port/http'
 /** A node as its configuration file describes it, seen from its own machine. */
 export interface ConfiguredNode {
   readonly url: string
+  /** The local token from the data directory; absent when it cannot be read. */
+  readonly token?: string | undefined
   /** Of the operator admin; undefined when it cannot be read. */
   readonly password: string | undefined
-  /** Why it cannot be read. */
+  /** Why the local token is of no use. */
   readonly problem: string
 }
 

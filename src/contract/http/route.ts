@@ -61,6 +61,8 @@ interface Description {
   readonly bodyBytesMax?: number
   /** It is about one node: that which answers, or another one that `?node=` names. */
   readonly isOfOneNode?: boolean
+  /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
+  readonly worksWhileStarting?: boolean
   /** What can go wrong besides what holds for all routes, each with a status of its own: not-found, conflict, … */
   readonly failures?: readonly (typeof ERROR_CODES)[keyof typeof ERROR_CODES][]
 }

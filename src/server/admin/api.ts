@@ -29,7 +29,7 @@ export interface ApiOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Who an Authorization header stands for. Undefined: nobody who is known. */
-  readonly identify: (authorization: string, address: string) => Caller | undefined
+  readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Caller | undefined
   /** Host that a request comes from. */
   readonly addressOf: (context: Context) => string
   /** Command line that makes a call such as 'GET /clients', for the documentation. */
@@ -87,7 +87,7 @@ class ApiRoutes {
       const address = this.#options.addressOf(context)
       let caller: Caller | undefined
       try {
-        caller = this.#options.identify(context.req.header('authorization') ?? '', address)
+        caller = this.#options.identify(context.req.header('authorization') ?? '', address, route.worksWhileStarting)
       } catch (thrown) {
         return problemResponse(thrownProblem(thrown))
       }

@@ -3,11 +3,10 @@
 import { parseStoredPassword, verifyPassword } from '#base/password'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
+import { ADMIN_PASSWORD_FILE } from '#contract/http/admin-files'
 import type { Operator } from './operator.ts'
 
 export const FIRST_OPERATOR = 'admin'
-/** Below the data path. */
-export const PASSWORD_FILE = 'admin-password'
 const PASSWORD_BYTES = 18
 
 export interface Operators {
@@ -37,8 +36,8 @@ async function usePassword(access: Operators, ports: FirstPorts, given: string):
 async function drawPassword(access: Operators, { disk, random, logger }: FirstPorts): Promise<void> {
   const password = random.bytes(PASSWORD_BYTES).toString('base64url')
   // Written first: after a crash in between, the next start draws another one.
-  if (await disk.exists(PASSWORD_FILE)) await disk.remove(PASSWORD_FILE)
-  const file = await disk.open(PASSWORD_FILE, 'create')
+  if (await disk.exists(ADMIN_PASSWORD_FILE)) await disk.remove(ADMIN_PASSWORD_FILE)
+  const file = await disk.open(ADMIN_PASSWORD_FILE, 'create')
   try {
     await file.write(0, [Buffer.from(`${password}\n`)])
     await file.sync()
@@ -47,6 +46,7 @@ async function drawPassword(access: Operators, { disk, random, logger }: FirstPo
   }
   await disk.syncDirectory('')
   const isFirst = await access.operators.add(FIRST_OPERATOR, await access.prepare('admin', password))
-  if (isFirst) logger.log('info', `the password of the operator ${FIRST_OPERATOR} is in a file`, { file: disk.fullPath(PASSWORD_FILE) })
-  else await disk.remove(PASSWORD_FILE)
+  if (isFirst)
+    logger.log('info', `the password of the operator ${FIRST_OPERATOR} is in a file`, { file: disk.fullPath(ADMIN_PASSWORD_FILE) })
+  else await disk.remove(ADMIN_PASSWORD_FILE)
 }

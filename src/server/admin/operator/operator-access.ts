@@ -12,7 +12,8 @@ import type { LogFields } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
-import { ensureFirstOperator } from './first-operator.ts'
+import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
+import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
 
 /** Slows the guessing of passwords down. */
@@ -53,6 +54,8 @@ export class OperatorAccess implements Component {
   readonly name = 'admin'
   readonly operators: ClusterTable<Operator>
   readonly apiKeys: ClusterTable<ApiKey>
+  /** A component of its own: it starts before the node has a quorum. */
+  readonly localToken: LocalToken
   readonly #ports: AccessPorts
   readonly #guard: LoginGuard
   readonly #tellRefused: TellRefused
@@ -64,6 +67,7 @@ export class OperatorAccess implements Component {
 
   constructor(ports: AccessPorts, tables: ClusterTables, guard: LoginGuard, tellRefused: TellRefused, options: AccessOptions) {
     this.#ports = ports
+    this.localToken = new LocalToken(ports)
     this.#guard = guard
     this.#tellRefused = tellRefused
     this.#options = options
@@ -124,10 +128,12 @@ export class OperatorAccess implements Component {
     return { kind: 'accepted', token: this.#tokenOf(userName, operator, expiresMs), expiresMs, operator }
   }
 
-  /** Who an Authorization header stands for; undefined when it stands for nobody, or not any more. Throws notReady while nobody can be told. */
-  identify(authorization: string, address: string): Caller | undefined {
-    this.#requireStarted()
+  /** Who an Authorization header stands for; undefined when it stands for nobody, or not any more. Throws notReady while the node starts, except for the local token on a route that `worksWhileStarting`. */
+  identify(authorization: string, address: string, worksWhileStarting = false): Caller | undefined {
     const [, scheme = '', credentials = ''] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? []
+    const isLocal = scheme.toLowerCase() === 'bearer' && this.localToken.matches(credentials)
+    if (!(isLocal && worksWhileStarting)) this.#requireStarted()
+    if (isLocal) return { name: FIRST_OPERATOR, role: 'admin', address }
     switch (scheme.toLowerCase()) {
       case 'bearer':
         return credentials.includes(':') ? this.#byKey(credentials.split(':'), address) : this.#byToken(credentials, address)

@@ -58,6 +58,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         path: '/me',
         tag: 'Login',
         summary: 'Who the caller is',
+        worksWhileStarting: true,
         role: 'viewer',
         reply: z.object({ name: z.string(), role: KEY_ROLE, address: z.string() }),
       },
