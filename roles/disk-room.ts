@@ -29,3 +29,12 @@ export async function openDisk(clock: Clock, logger: Logger, config: Config): Pr
   await health?.stop()
   return disk
 }
+
+/** How the store of a running node waits for a full disk. */
+export const storeSpace = (disk: NodeDisk, clock: Clock, logger: Logger) => ({
+  freeBytes: async () => (await disk.space()).freeBytes,
+  untilEnough: () => {
+    logger.log('warn', 'the store met a full disk: it is reopened when there is space', { path: disk.fullPath('') })
+    return roomToStart({ disk, clock }, () => undefined)
+  },
+})

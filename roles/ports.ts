@@ -33,7 +33,7 @@ import {
 } from '#runtime'
 import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
-import { openDisk } from './disk-room.ts'
+import { openDisk, storeSpace } from './disk-room.ts'
 
 /** Directory of RocksDB below the data path. The write-ahead log has its own beside it. */
 const KV_DIRECTORY = 'kv'
@@ -80,11 +80,13 @@ export function openEarlyPorts(config: Config, write: (line: string) => void, sc
 export async function openStore(
   { clock, disk, crash }: Pick<Ports, 'clock' | 'disk' | 'crash'>,
   dataPath: string,
-  tablesOpenMax = shareDescriptors(descriptorLimit()).tables,
+  options: { readonly tablesOpenMax: number; readonly space?: ReturnType<typeof storeSpace> } = {
+    tablesOpenMax: shareDescriptors(descriptorLimit()).tables,
+  },
 ): Promise<RocksdbKv> {
   await disk.makeDirectory(KV_DIRECTORY)
   const bufferBytes = storeBufferBytes((await disk.space()).sizeBytes)
-  return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, crash, isolates: isRecordKey, tablesOpenMax, bufferBytes })
+  return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, crash, isolates: isRecordKey, bufferBytes, ...options })
 }
 
 /** What a process that shares its work with others does in another way. */
@@ -112,7 +114,7 @@ export async function openPorts(
   const readIdentity = (): Promise<Identity> =>
     openIdentity(disk, random, config, { dataPath, dataDirectories: [KV_DIRECTORY, WAL_DIRECTORY] })
   await readIdentity()
-  const kv = await openStore({ clock, disk, crash }, dataPath, tablesOpenMax)
+  const kv = await openStore({ clock, disk, crash }, dataPath, { tablesOpenMax, space: storeSpace(disk, clock, logger) })
   return {
     clock,
     random,

@@ -66,7 +66,7 @@ export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits 
   }
 }
 
-/** With less free than this the metadata is not written: RocksDB must never find the disk full. What the spare file gives back is enough to go on with. */
+/** With less free than this the metadata is not written: RocksDB needs this much to open. What the spare file gives back is enough to go on with. */
 export const metadataWaitsBelow = (sizeBytes: number): number => Math.floor(diskLimits(sizeBytes, Number.POSITIVE_INFINITY).spareBytes / 2)
 
 /** Writes that the key-value store collects before they become a table. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A key-value store that is not written to while the disk is full. RocksDB can't try a write again: what a failed one has left in its log is unknown. So it is kept from failing: its log has the room that it takes set
-// aside when a file of it is begun, and before that is used up this has seen that the disk is short. Writes wait in their order; reads go on.
+// Pauses writes to the key-value store while the disk is nearly full. A write that does meet a full disk costs a reopening of RocksDB, and the space
+// that is kept free here is what that takes. Writes wait in their order; reads go on.
 import { metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'

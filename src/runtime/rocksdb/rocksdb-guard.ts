@@ -2,6 +2,7 @@
 // Ends the process when the store can't be trusted any more: when it returns what was not written, or does not return.
 //
 // When a flush fails, RocksDB tries it again for ever and holds back all writes meanwhile: no error reaches a caller (R48). So every call has a deadline.
+// The deadline is extended while a lack of disk space explains the stall, since RocksDB goes on by itself when space returns.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -36,6 +37,9 @@ export class StoreGuard {
   readonly #crash: (reason: Error) => void
   readonly #answerMs: number
   readonly #isolates: (key: Buffer) => boolean
+  readonly #lacksSpace: (() => Promise<boolean>) | undefined
+  /** Parts that must still pass with enough disk space before a late call is a failure. */
+  #graceParts = 0
   /**
    * Calls under way by the part in which they began, as a ring. Parts are counted, not read from a clock: a process that was stopped for an hour has
    * seen one part go by, and its calls are given the others to end in.
@@ -45,7 +49,12 @@ export class StoreGuard {
   #timer: Timer | undefined
   #failure: PlatformError | undefined
 
-  constructor(directory: string, { clock, crash, answerMs = ANSWER_MS, isolates = () => false }: StoreGuardOptions) {
+  constructor(
+    directory: string,
+    { clock, crash, answerMs = ANSWER_MS, isolates = () => false }: StoreGuardOptions,
+    lacksSpace?: () => Promise<boolean>,
+  ) {
+    this.#lacksSpace = lacksSpace
     this.directory = directory
     this.#clock = clock
     this.#crash = crash
@@ -76,7 +85,7 @@ export class StoreGuard {
   error(tried: string, cause: Error, keys: readonly Buffer[] = []): PlatformError {
     const error = storeError(this.directory, tried, cause)
     if (error.code !== ERROR_CODES.dataDamaged || (keys.length > 0 && keys.every(this.#isolates))) return error
-    return this.#fail(error)
+    return this.fail(error)
   }
 
   /** The value as its owner wrote it. Throws dataDamaged when it is not that, and ends the process, unless the key is isolated. */
@@ -85,7 +94,7 @@ export class StoreGuard {
     if (value !== undefined) return value
     const name = key.toString('hex', 0, KEY_BYTES_SHOWN)
     const error = storeDamaged(this.directory, `the value of key ${name} does not match its checksum`)
-    throw this.#isolates(key) ? error : this.#fail(error)
+    throw this.#isolates(key) ? error : this.fail(error)
   }
 
   #arm(): void {
@@ -93,9 +102,17 @@ export class StoreGuard {
   }
 
   #onPart(): void {
-    this.#slot = (this.#slot + 1) % this.#calls.length
-    if (this.#calls[this.#slot] === 0) this.#arm()
-    else this.#fail(this.#silent())
+    this.#arm()
+    if (this.#calls.some((count) => count > 0)) void this.#extendIfFull()
+    const next = (this.#slot + 1) % this.#calls.length
+    if (this.#calls[next] === 0) this.#slot = next
+    else if (this.#graceParts === 0) this.fail(this.#silent())
+    this.#graceParts = Math.max(0, this.#graceParts - 1)
+  }
+
+  async #extendIfFull(): Promise<void> {
+    // A disk that cannot be measured explains nothing.
+    if (await this.#lacksSpace?.().catch(() => false)) this.#graceParts = PARTS
   }
 
   #silent(): PlatformError {
@@ -105,7 +122,8 @@ export class StoreGuard {
     return new PlatformError(ERROR_CODES.diskFailed, text, { detail: { directory: this.directory } })
   }
 
-  #fail(error: PlatformError): PlatformError {
+  /** Ends the process, and refuses all further calls. */
+  fail(error: PlatformError): PlatformError {
     if (this.#failure === undefined) {
       this.#failure = error
       this.close()

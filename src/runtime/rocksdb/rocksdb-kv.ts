@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The key-value store of a node on RocksDB. It is opened through level-rocksdb, and used without that wrapper, which would encode every key and copy
 // every operation. RocksDB is trusted with nothing: a chain through all writes shows those that are gone, a checksum on each value those that changed.
+//
+// RocksDB cannot be kept from meeting a full disk: its own compactions take any amount of space for a moment. It cannot continue its log after a failed
+// write either, so the database is reopened, as a restart would do, and the write is repeated. Reads go on until there is space for that.
 import * as path from 'node:path'
 import type level from 'level-rocksdb'
 import { assert, must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
+import { DetachableIterator } from './detachable-iterator.ts'
 import { loadRocksdb } from './rocksdb-binding.ts'
-import { storeError } from './rocksdb-error.ts'
+import { storeDamaged, storeError } from './rocksdb-error.ts'
 import { requireFiles, restoreChain } from './rocksdb-format.ts'
 import { StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
 import { type PairJudge, RocksdbIterator } from './rocksdb-iterator.ts'
@@ -27,7 +31,29 @@ export interface RocksdbOptions extends StoreGuardOptions {
   readonly tablesOpenMax?: number
   /** Of writes that are in no table yet: the size of a new table, and about that of each file of the store's log. */
   readonly bufferBytes?: number
+  /** With this, writes wait on a full disk instead of failing. */
+  readonly space?: StoreSpace
 }
+
+interface StoreSpace {
+  freeBytes(): Promise<number>
+  /** Resolves when the disk has the space that opening the store takes. */
+  untilEnough(): Promise<void>
+}
+
+/** The library is loaded once, since loading may write a copy of it to the disk. */
+type LoadedOptions = RocksdbOptions & { readonly openLevel: typeof level }
+
+interface OpenDatabase {
+  readonly database: level.Database
+  readonly chainNumber: number
+}
+
+const REOPEN_PAUSE_MS = 250
+const SCAN_POLL_MS = 5
+/** Space that flushes need, and the most that one compaction is expected to. */
+const FLUSH_BYTES = 4 * BUFFER_BYTES
+const COMPACTION_BYTES_MAX = 2048 * MIB
 
 /** Pairs of a scan that names no limit. */
 const SCAN_COUNT = 1000
@@ -37,56 +63,50 @@ const LIMIT_NONE = -1
 
 export class RocksdbKv implements Kv {
   readonly #directory: string
-  readonly #database: level.Database
-  readonly #handle: level.Handle
+  readonly #options: LoadedOptions
+  #database: level.Database
+  #handle: level.Handle
   readonly #guard: StoreGuard
   readonly #writer: RocksdbWriter
   /** Iterators that are not closed: they must end before the database does. */
   readonly #iterators = new Set<RocksdbIterator>()
+  /** The iterators that callers hold, possibly for a long time. */
+  readonly #views = new Set<DetachableIterator>()
+  /** Set while the handle must not be used. Never rejects. */
+  #reopening: Promise<void> | undefined
+  #tableBytes = 0
   #compaction: Promise<void> | undefined
   #closed: Promise<void> | undefined
 
-  private constructor(database: level.Database, guard: StoreGuard, chainNumber: number) {
-    this.#directory = guard.directory
+  private constructor(directory: string, options: LoadedOptions, { database, chainNumber }: OpenDatabase) {
+    const { space } = options
+    this.#directory = directory
+    this.#options = options
     this.#database = database
     this.#handle = database._db.db
-    this.#guard = guard
-    this.#writer = new RocksdbWriter(this.#handle, guard, chainNumber)
+    this.#guard = new StoreGuard(directory, options, space && (() => this.#lacksSpace(space)))
+    this.#writer = new RocksdbWriter(this.#handle, this.#guard, chainNumber, space && ((written) => this.#reopen(space, written)))
   }
 
   /**
    * Opens or creates the store; the parent directory must exist. Rejects with platformUnsupported, dataLocked, dataDamaged, dataVersion, diskFull or
    * diskFailed. Later, `crash` is told of damage (E6), and of a call that has no answer in time.
    */
-  static async open(
-    directory: string,
-    { tablesOpenMax = TABLES_OPEN_MAX, bufferBytes = BUFFER_BYTES, ...options }: RocksdbOptions,
-  ): Promise<RocksdbKv> {
+  static async open(directory: string, given: RocksdbOptions): Promise<RocksdbKv> {
     await requireFiles(directory)
-    const tables = await listTables(directory)
-    const openLevel = await loadRocksdb(path.dirname(directory))
-    let database: level.Database | undefined
-    await promised(directory, 'open', (done) => {
-      database = openLevel(directory, { ...OPEN_OPTIONS, writeBufferSize: bufferBytes, maxOpenFiles: tablesOpenMax }, done)
-    })
-    const opened = must(database, 'an open database has a handle')
-    try {
-      await checkTables(directory, tables)
-      const chainNumber = await restoreChain(directory, opened._db.db)
-      return new RocksdbKv(opened, new StoreGuard(directory, options), chainNumber)
-    } catch (error) {
-      await promised(directory, 'close', (done) => opened.close(done))
-      throw error
-    }
+    const options = { ...given, openLevel: await loadRocksdb(path.dirname(directory)) }
+    return new RocksdbKv(directory, options, await openWhenSpace(directory, options, await listTables(directory)))
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
+    if (this.#reopening !== undefined) await this.#reopening
     this.#requireUsable()
     const stored = await this.#getStored(key)
     return stored && this.#guard.unseal(key, stored)
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    if (this.#reopening !== undefined) await this.#reopening
     this.#requireUsable()
     if (keys.length === 0) return []
     const found = await this.#getManyStored(keys)
@@ -99,8 +119,9 @@ export class RocksdbKv implements Kv {
   }
 
   async scan(range: KvRange): Promise<readonly KvPair[]> {
+    if (this.#reopening !== undefined) await this.#reopening
     const limit = range.limit ?? SCAN_COUNT
-    const iterator = this.iterate({ ...range, limit })
+    const iterator = this.#iterate({ ...range, limit })
     try {
       return await iterator.next(limit)
     } finally {
@@ -109,6 +130,7 @@ export class RocksdbKv implements Kv {
   }
 
   async verify(range: KvRange): Promise<KvVerification> {
+    if (this.#reopening !== undefined) await this.#reopening
     const limit = range.limit ?? SCAN_COUNT
     const verifier = new PairVerifier(this.#directory)
     const iterator = this.#iterate({ ...range, limit }, verifier)
@@ -124,7 +146,7 @@ export class RocksdbKv implements Kv {
   }
 
   iterate(range: KvRange): KvIterator {
-    return this.#iterate(range)
+    return new DetachableIterator(this.#reopening?.then(() => this.#iterate(range)) ?? this.#iterate(range), this.#views)
   }
 
   #iterate(range: KvRange, judge?: PairJudge): KvIterator {
@@ -137,15 +159,17 @@ export class RocksdbKv implements Kv {
   }
 
   /** The deadline of calls is not for this one: it may have gigabytes to go through. */
-  compact({ gte, lt }: KvRange): Promise<void> {
+  async compact({ gte, lt }: KvRange): Promise<void> {
+    if (this.#reopening !== undefined) await this.#reopening
     this.#requireUsable()
     this.#compaction = promised(this.#directory, 'compact', (done) => this.#handle.compactRange(gte, lt, done))
-    return this.#compaction
+    await this.#compaction
   }
 
   tableBytes(): number {
     this.#requireUsable()
-    return Number(this.#handle.getProperty('rocksdb.total-sst-files-size')) || 0
+    if (this.#reopening === undefined) this.#tableBytes = Number(this.#handle.getProperty('rocksdb.total-sst-files-size')) || 0
+    return this.#tableBytes
   }
 
   /** Waits for the calls that are under way. Harmless when repeated. */
@@ -160,6 +184,35 @@ export class RocksdbKv implements Kv {
     await Promise.all(Array.from(this.#iterators, (iterator) => iterator.close()))
     this.#guard.close()
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
+  }
+
+  /** Whether flushes or compactions may be failing for lack of space, which stalls writes. */
+  async #lacksSpace(space: StoreSpace): Promise<boolean> {
+    return FLUSH_BYTES + Math.min(this.tableBytes(), COMPACTION_BYTES_MAX) > (await space.freeBytes())
+  }
+
+  async #reopen(space: StoreSpace, written: number): Promise<level.Handle> {
+    await pause(this.#options, REOPEN_PAUSE_MS)
+    await space.untilEnough()
+    this.#reopening = this.#replaceDatabase(written)
+      .catch((error: Error) => void this.#guard.fail(storeError(this.#directory, 'reopen', error)))
+      .then(() => {
+        this.#reopening = undefined
+      })
+    await this.#reopening
+    this.#guard.requireSound()
+    return this.#handle
+  }
+
+  async #replaceDatabase(written: number): Promise<void> {
+    await Promise.all(Array.from(this.#views, (view) => view.detach()))
+    while (this.#iterators.size > 0) await pause(this.#options, SCAN_POLL_MS)
+    // The binding itself waits for gets and compactions that are under way.
+    await promised(this.#directory, 'close', (done) => this.#database.close(done))
+    const { database, chainNumber } = await openWhenSpace(this.#directory, this.#options, [])
+    this.#database = database
+    this.#handle = database._db.db
+    if (chainNumber < written) throw storeDamaged(this.#directory, `writes after number ${chainNumber} were lost on a full disk`)
   }
 
   #getStored(key: Buffer): Promise<Buffer | undefined> {
@@ -193,6 +246,37 @@ export class RocksdbKv implements Kv {
 }
 
 const NO_PAIRS: KvIterator = Object.freeze({ next: async () => [], close: async () => {} })
+
+async function openWhenSpace(directory: string, options: LoadedOptions, tables: readonly string[]): Promise<OpenDatabase> {
+  for (;;) {
+    try {
+      return await openDatabase(directory, options, tables)
+    } catch (error) {
+      if (options.space === undefined || !isPlatformError(error, ERROR_CODES.diskFull)) throw error
+      await pause(options, REOPEN_PAUSE_MS)
+      await options.space.untilEnough()
+    }
+  }
+}
+
+/** `tables` are verified. */
+async function openDatabase(directory: string, options: LoadedOptions, tables: readonly string[]): Promise<OpenDatabase> {
+  const { openLevel, tablesOpenMax = TABLES_OPEN_MAX, bufferBytes = BUFFER_BYTES } = options
+  let opening: level.Database | undefined
+  await promised(directory, 'open', (done) => {
+    opening = openLevel(directory, { ...OPEN_OPTIONS, writeBufferSize: bufferBytes, maxOpenFiles: tablesOpenMax }, done)
+  })
+  const database = must(opening, 'an open database has a handle')
+  try {
+    await checkTables(directory, tables)
+    return { database, chainNumber: await restoreChain(directory, database._db.db) }
+  } catch (error) {
+    await promised(directory, 'close', (done) => database.close(done))
+    throw error
+  }
+}
+
+const pause = ({ clock }: RocksdbOptions, delayMs: number): Promise<void> => new Promise((resolve) => void clock.after(delayMs, resolve))
 
 function promised(directory: string, tried: string, call: (done: level.Done) => void): Promise<void> {
   return new Promise((resolve, reject) => {

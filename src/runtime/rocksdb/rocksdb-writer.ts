@@ -10,6 +10,7 @@
 import type level from 'level-rocksdb'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation } from '#base/port/kv'
 import type { StoreGuard } from './rocksdb-guard.ts'
 import { sealedSize, sealInto, sealValue } from './rocksdb-value.ts'
@@ -39,8 +40,12 @@ interface WaitingBatch {
   readonly reject: (error: PlatformError) => void
 }
 
+/** Opens the database again once the disk has space. Rejects unless the database has all writes up to `chainNumber`. */
+export type Reopen = (chainNumber: number) => Promise<level.Handle>
+
 export class RocksdbWriter {
-  readonly #handle: level.Handle
+  #handle: level.Handle
+  readonly #reopen: Reopen | undefined
   readonly #guard: StoreGuard
   /** In the order in which they were given. Bounded by what its owners have in flight. */
   #waiting: WaitingBatch[] = []
@@ -51,12 +56,13 @@ export class RocksdbWriter {
   #hasBorder = false
   /** Of the first write that failed: whether it is in the log is unknown, so nothing may be put after it (R48). */
   #failure: PlatformError | undefined
-  /** Where the values of a batch are sealed that is written at once: the binding has copied them when the call returns. */
+  /** Where the values of a batch are sealed that is written at once: it is not reused before that write has ended. */
   readonly #room = Buffer.allocUnsafeSlow(ROOM_BYTES)
   #last: Promise<void> = Promise.resolve()
 
-  /** `chainNumber` is that of the last write. */
-  constructor(handle: level.Handle, guard: StoreGuard, chainNumber: number) {
+  /** `chainNumber` is that of the last write. Without `reopen`, a full disk is a failure like any other. */
+  constructor(handle: level.Handle, guard: StoreGuard, chainNumber: number, reopen?: Reopen) {
+    this.#reopen = reopen
     this.#handle = handle
     this.#guard = guard
     this.#chainNumber = chainNumber
@@ -103,14 +109,33 @@ export class RocksdbWriter {
     if (!this.#hasBorder) operations.push(linkOperation(BORDER_KEY))
     this.#hasBorder = true
     this.#isWriting = true
+    this.#submit(batches, operations)
+  }
+
+  #submit(batches: readonly WaitingBatch[], operations: readonly level.Operation[]): void {
     const slot = this.#guard.begin()
     this.#handle._batch(operations, { sync: batches.some(({ sync }) => sync) }, (error) => {
       this.#guard.end(slot)
+      if (error) return this.#retryOrFail(batches, operations, this.#guard.error('write', error))
       this.#isWriting = false
-      if (error) this.#fail(batches, this.#guard.error('write', error))
-      else for (const batch of batches) batch.resolve()
+      for (const batch of batches) batch.resolve()
       if (this.#waiting.length > 0) this.#writeNext()
     })
+  }
+
+  /** A write that hit a full disk may have left a torn record, which reopening discards. If the record is whole, writing it again changes nothing. */
+  #retryOrFail(batches: readonly WaitingBatch[], operations: readonly level.Operation[], failure: PlatformError): void {
+    if (failure.code !== ERROR_CODES.diskFull || this.#reopen === undefined) {
+      this.#fail(batches, failure)
+      return
+    }
+    this.#reopen(this.#chainNumber - 1).then(
+      (handle) => {
+        this.#handle = handle
+        this.#submit(batches, operations)
+      },
+      (error: PlatformError) => this.#fail(batches, error),
+    )
   }
 
   /** Whole batches from the front of the queue, at least one. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RocksDB ends with the first write that finds no room: none may come to that.
+// Writes to the store pause before the disk is full.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PatientKv } from '#raft'
