@@ -20,6 +20,7 @@ import {
   MemberDirectory,
   type MetaService,
   RemovalWatch,
+  Roster,
   RpcAdminClient,
   TimeCouncil,
   UsedTokens,
@@ -89,15 +90,16 @@ export function composeMember(
   const ports = { ...given, clock }
   const { metaAddrs, nodeId, join, roles } = config
   const founders = metaAddrs.map(({ node }) => node).filter((node) => !join || node !== nodeId)
-  const { service, metadata, groups } = composeMeta(ports, config, host, founders)
+  const { service, metadata, groups } = composeMeta(ports, config, host, founders, (group): boolean => roster.hasDutiesOf(group))
   const members = (): readonly number[] => membersOf(metadata.group)
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
   const standing = composeController(ports, service, metadata.group, directory, { self: nodeId, others, server, client })
   const leader = (): number => metadata.group.status().leader
   const time = new TimeCouncil(clock, ports.logger, { server, client }, { self: nodeId, leader, others })
-  const { sessionWatch, delayedWatch } = service
-  const side = { standing, sessionWatch, delayedWatch, server, client, others, isAlone: () => (worker ?? workers)?.isAlone === true }
+  const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
+  const roster = new Roster(clock, service.tables, { self: nodeId, standing, members, rolesOf, leads: () => metadata.group.leads })
+  const side = sideOf(service, standing, cluster, () => others().filter((node) => hasLogs(rolesOf(node))))
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
@@ -112,7 +114,7 @@ export function composeMember(
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, { side, replicas })
+      : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, { side, replicas, roster })
   const logs = (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()]
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, STANDING_MS).status()
@@ -129,7 +131,7 @@ export function composeMember(
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
   const tokens = new UsedTokens(clock, service.tables)
   joins?.open(tokens)
-  const starting = [service, tokens, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components]
+  const starting = [service, tokens, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components, roster]
   return [
     ...admin.server,
     server,
@@ -144,6 +146,14 @@ export function composeMember(
     ...(workers === undefined ? [] : [workers.component((ended) => bury(ended, standing, placement))]),
   ]
 }
+
+/** What the broker needs of the cluster. `others` leaves out meta-only nodes, which take no part in messaging. */
+const sideOf = (
+  { sessionWatch, delayedWatch }: MetaService,
+  standing: Controller,
+  { server, client, worker, workers }: ClusterParts,
+  others: ClusterSide['others'],
+): ClusterSide => ({ standing, sessionWatch, delayedWatch, server, client, others, isAlone: () => (worker ?? workers)?.isAlone === true })
 
 /** How many nodes are to vote in a log. */
 const votesOf = (log: number, engine: EngineService | undefined, replicas: ReplicaCounts): number =>

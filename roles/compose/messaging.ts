@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs and the clients of a node that has all roles.
+// The logs and the clients of a node with the broker or engine role.
 import type { Alarms } from '#base/alarms'
-import { isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
+import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
@@ -42,7 +42,7 @@ export function composeMessaging(
   archives: NodeArchives,
   nodes: EveryNode,
   alarms: Alarms,
-  cluster?: { readonly side: ClusterSide; readonly replicas: ReplicaCounts },
+  cluster?: { readonly side: ClusterSide; readonly replicas: ReplicaCounts; readonly roster: ClusterRoster },
 ): MessagingParts {
   const broker = new Broker(ports, config, meta, engine, alarms, cluster?.side)
   // Shared groups are known when the broker has started, and what they are owed with them.
@@ -87,8 +87,9 @@ export function composeMessaging(
     tables: meta.tables,
     nodes,
     standing: cluster?.side.standing,
+    roster: cluster?.roster,
   })
-  const keepers = (): readonly number[] => (cluster?.side.others() ?? []).filter((node) => !isBrokerNode(node))
+  const keepers = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
   const stored = topicsAnywhere(nodes, engine.topics, keepers)
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
   const searches = new Searches(ports, engine, properties.decode)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The metadata of a node, and its groups as an operator sees them.
+import { must } from '#base/assert'
 import { onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -15,6 +16,7 @@ export function composeMeta(
   config: Config,
   host: RaftHost,
   voters?: readonly number[],
+  hasDutiesOf = (group: RaftGroup): boolean => group.leads,
 ): { service: MetaService; metadata: SignalledGroup; groups: RaftGroup[] } {
   const keepsLog = !onlyServesClients(config.roles)
   const createGroups = (kind: MetaGroupKind, count: number): readonly SignalledGroup[] =>
@@ -32,6 +34,7 @@ export function composeMeta(
     offset: offset.map(({ group }) => group),
     data: data.map(({ group }) => group),
     signals: { metadata: metadata.signal, offset: offset.map(({ signal }) => signal), data: data.map(({ signal }) => signal) },
+    hasDuties: (ordinal) => hasDutiesOf(must(data[ordinal], 'the data group exists').group),
     ...(voters && { members: () => membersOf(metadata.group) }),
   })
   return { service, metadata, groups: [metadata, ...offset, ...data].map(({ group }) => group) }

@@ -5,7 +5,7 @@
 // the sequence is released. After a crash in between it is found again, and its second append is not stored. One of QoS 0 is taken first: it may be
 // lost in a crash, and never comes twice.
 //
-// In a cluster every broker knows all that wait, and the node that leads their data group publishes them.
+// In a cluster every broker knows all that wait, and the node with the duties of their data group publishes them.
 import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import { isPlatformError, PlatformError } from '#base/error'

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which node of a cluster does what is due: the one that leads the data group, once it knows all that was done there. The others put it aside, for the case that they come to lead the group.
+// Due work runs on the node that has the duties of its data group, after a read barrier. Other nodes set the work aside in case the duties fail over to them.
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { StateWatch } from '#contract/client/cluster/state-watch'
 
-/** Between two looks at who leads. */
+/** Interval at which the assignment is checked. */
 const REVIEW_MS = 1_000
 /** Items put aside for a group before those are dropped that are done. */
 const ASIDE_MIN = 1_000
@@ -13,12 +13,12 @@ const ASIDE_MIN = 1_000
 export interface DutyOwner<Item> {
   /** It is still to be done. */
   isLive(item: Item): boolean
-  /** This node leads the group now: these are due. */
+  /** This node has the group's duties now: these are due. */
   takeUp(items: readonly Item[]): void
 }
 
 export class Duty<Item> {
-  readonly #watch: Pick<StateWatch<never, never>, 'leads' | 'upToDate'>
+  readonly #watch: Pick<StateWatch<never, never>, 'hasDuties' | 'upToDate'>
   readonly #clock: Clock
   readonly #owner: DutyOwner<Item>
   readonly #aside = new Map<number, { items: Item[]; dropAt: number }>()
@@ -27,7 +27,7 @@ export class Duty<Item> {
   #timer: Timer | undefined
   #isStopped = false
 
-  constructor(watch: Pick<StateWatch<never, never>, 'leads' | 'upToDate'>, clock: Clock, owner: DutyOwner<Item>) {
+  constructor(watch: Pick<StateWatch<never, never>, 'hasDuties' | 'upToDate'>, clock: Clock, owner: DutyOwner<Item>) {
     this.#watch = watch
     this.#clock = clock
     this.#owner = owner
@@ -40,7 +40,7 @@ export class Duty<Item> {
 
   /** Whether this node is to do it now. If not, the owner is told when it is. */
   async isHere(group: number, item: Item): Promise<boolean> {
-    if (this.#watch.leads(group) && (await this.#check(group))) return true
+    if (this.#watch.hasDuties(group) && (await this.#check(group))) return true
     this.#putAside(group, item)
     return false
   }
@@ -58,7 +58,7 @@ export class Duty<Item> {
   async #isUpToDate(group: number): Promise<boolean> {
     try {
       await this.#watch.upToDate(group)
-      return this.#watch.leads(group)
+      return this.#watch.hasDuties(group)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       return false
@@ -82,7 +82,7 @@ export class Duty<Item> {
   readonly #review = (): void => {
     this.#timer = undefined
     for (const [group, { items }] of this.#aside) {
-      if (!this.#watch.leads(group)) continue
+      if (!this.#watch.hasDuties(group)) continue
       this.#aside.delete(group)
       this.#owner.takeUp(items)
     }

@@ -78,6 +78,8 @@ export interface MetaGroups {
   }
   /** All nodes of the cluster, learners included; without it they are those that have ever registered. */
   readonly members?: () => readonly number[]
+  /** Whether this node has the duties of the data group with this ordinal. By default the group's leader has them. */
+  readonly hasDuties?: (ordinal: number) => boolean
 }
 
 type MetaPorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash'>
@@ -138,8 +140,9 @@ export class MetaService implements MetaClient, Component {
     this.#sessions = new SessionService(data, offset, this.#logger, gate, share, ports.crash)
     this.#retained = new RetainedService(data, share, ports.crash)
     this.delayed = new DelayedService(data, gate)
-    const sessionWatch = new StateWatchService(data, sessionTable(data.length), ports.crash)
-    const delayedWatch = new StateWatchService(data, delayedTable(data.length), ports.crash)
+    const hasDuties = groups.hasDuties ?? ((ordinal: number) => data[ordinal]?.leads === true)
+    const sessionWatch = new StateWatchService(data, sessionTable(data.length), hasDuties, ports.crash)
+    const delayedWatch = new StateWatchService(data, delayedTable(data.length), hasDuties, ports.crash)
     this.sessionWatch = sessionWatch
     this.delayedWatch = delayedWatch
     this.#watches = [sessionWatch, delayedWatch, logDirectory]

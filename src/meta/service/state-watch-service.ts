@@ -19,12 +19,19 @@ export interface WatchedTable<Key, Value> {
 }
 
 export class StateWatchService<Key, Value> implements StateWatch<Key, Value> {
+  readonly hasDuties: (group: number) => boolean
   readonly #groups: readonly GroupClient[]
   readonly #table: WatchedTable<Key, Value>
   readonly #crash: (reason: Error) => void
   readonly #feeds: GroupFeed<Key, Value>[] = []
 
-  constructor(groups: readonly GroupClient[], table: WatchedTable<Key, Value>, crash: (reason: Error) => void) {
+  constructor(
+    groups: readonly GroupClient[],
+    table: WatchedTable<Key, Value>,
+    hasDuties: (group: number) => boolean,
+    crash: (reason: Error) => void,
+  ) {
+    this.hasDuties = hasDuties
     this.#groups = groups
     this.#table = table
     this.#crash = crash
@@ -32,10 +39,6 @@ export class StateWatchService<Key, Value> implements StateWatch<Key, Value> {
 
   groupOf(key: Key): number {
     return this.#table.placeOf(key)
-  }
-
-  leads(group: number): boolean {
-    return this.#clientOf(group).leads
   }
 
   upToDate(group: number): Promise<void> {

@@ -3,6 +3,7 @@
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { SharedParts } from '#broker'
+import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { EveryNode } from '#contract/client/cluster/every-node'
@@ -25,4 +26,6 @@ export interface KafkaContext {
   readonly nodes: EveryNode
   /** Undefined on a node without others. */
   readonly standing: ClusterStanding | undefined
+  /** Undefined on a node without others. */
+  readonly roster?: ClusterRoster | undefined
 }

@@ -14,8 +14,8 @@ export interface StateFollower<Key, Value> {
 export interface StateWatch<Key, Value> {
   /** Number of the data group that holds the key, from 0. */
   groupOf(key: Key): number
-  /** Whether this node leads the group: then it does what is due there. May change at any time. */
-  leads(group: number): boolean
+  /** Whether this node has the group's duties: it publishes and expires what comes due there. May change at any time. */
+  hasDuties(group: number): boolean
   /** Resolves when the followers have been told all that was committed before the call. Rejects while the group has no leader. */
   upToDate(group: number): Promise<void>
   /** Resolves when the follower has been told of all that this node has. */

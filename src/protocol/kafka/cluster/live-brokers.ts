@@ -4,13 +4,13 @@ import type { Component } from '#base/component'
 import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
+import { nodeInCharge } from '#base/rendezvous'
 import type { PartOfNodes } from '#contract/client/cluster/every-node'
 import type { KafkaContext } from '../context.ts'
 import type { Caller } from '../service.ts'
 import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'
 import type { BrokerAddress, Brokers } from './brokers.ts'
 import { loadClusterId } from './cluster-id.ts'
-import { nodeInCharge } from './rendezvous.ts'
 
 interface Greeting {
   readonly node: number

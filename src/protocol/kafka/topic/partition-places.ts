@@ -14,7 +14,7 @@ export interface PartitionPlace {
   readonly offline: readonly number[]
 }
 
-type PlaceContext = Pick<KafkaContext, 'config'> & { readonly partitions: Pick<PartitionClient, 'placeOf'> }
+type PlaceContext = Pick<KafkaContext, 'config' | 'roster'> & { readonly partitions: Pick<PartitionClient, 'placeOf'> }
 
 export class PartitionPlaces {
   readonly #context: PlaceContext
@@ -27,9 +27,9 @@ export class PartitionPlaces {
     this.#brokers = brokers
   }
 
-  /** How many replicas a partition gets, as far as there are brokers for them. `wanted`: undefined for the usual number. */
+  /** How many replicas a partition gets, as far as there are engines for them. `wanted`: undefined for the usual number. */
   replicationFactor(wanted: number | undefined): number {
-    return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#brokers.live.length)
+    return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#liveEngines().length)
   }
 
   of(topic: KnownTopic, partition: number): PartitionPlace {
@@ -39,17 +39,31 @@ export class PartitionPlaces {
     const logLeader = place?.leader
     const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#inTurn(topic, partition)
     if (place === undefined || place.replicas.length === 0) {
-      // It is empty, so every broker has all of it.
-      const first = live.indexOf(leader)
-      const replicas = [...live.slice(first), ...live.slice(0, first)].slice(0, this.replicationFactor(topic.replicas))
+      // It is empty, so every engine has all of it.
+      const engines = this.#liveEngines()
+      const first = Math.max(0, engines.indexOf(leader))
+      const replicas = [...engines.slice(first), ...engines.slice(0, first)].slice(0, this.replicationFactor(topic.replicas))
       return { leader, replicas, inSync: replicas, offline: [] }
     }
     // Tools take the first replica for the preferred leader.
     const replicas = [...place.replicas].sort((a, b) => Number(b === leader) - Number(a === leader) || a - b)
-    // Where storage has nodes of its own, the list of brokers says nothing about them.
-    const areBrokers = replicas.some((node) => live.includes(node))
-    const offline = areBrokers ? replicas.filter((node) => !live.includes(node)) : []
+    const offline = this.#offlineOf(replicas)
     return { leader, replicas, inSync: replicas.filter((node) => !offline.includes(node)), offline }
+  }
+
+  /** The list of Kafka brokers shows a failure sooner than the roster, but says nothing about engines that serve no Kafka clients. */
+  #offlineOf(engines: readonly number[]): readonly number[] {
+    const { live } = this.#brokers
+    const { roster } = this.#context
+    const unlisted = engines.filter((node) => !live.includes(node))
+    const servesKafka = (node: number): boolean => unlisted.length < engines.length && (roster?.hasRole(node, 'broker') ?? true)
+    return unlisted.filter((node) => servesKafka(node) || roster?.isDown(node) === true)
+  }
+
+  #liveEngines(): readonly number[] {
+    const engines = this.#context.roster?.members('engine') ?? this.#brokers.live
+    const offline = this.#offlineOf(engines)
+    return engines.filter((node) => !offline.includes(node))
   }
 
   /** The broker that is first produced to makes the log and leads it, so the partitions of a topic are dealt out evenly. */

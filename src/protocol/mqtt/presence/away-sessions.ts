@@ -6,7 +6,7 @@
 // return stays in the new session as owed until the broker that has opened it has published it; when that broker does not, it is settled as all else is.
 //
 // In a cluster every broker knows all sessions that are away, whoever has closed them. What is due at once is settled by the broker that has closed the session. All else, and what that
-// broker has left undone, is settled by the node that leads the data group of the session. Two that try all the same append under one sequence.
+// broker has left undone, is settled by the node with the duties of the session's data group. Two that try all the same append under one sequence.
 
 import { Heap } from '#base/collection/heap'
 import { isPlatformError, messageOf } from '#base/error'

@@ -2,6 +2,7 @@
 // Where clients are sent for a partition.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { LogPlace } from '#contract/client/partition-client'
 import { PartitionPlaces } from '../../../../../src/protocol/kafka/topic/partition-places.ts'
 import { configOf } from './topic-nodes.ts'
@@ -18,9 +19,9 @@ const TOPIC = {
 }
 
 /** The last live broker is the one that is picked. */
-const placeOf = (live: readonly number[], log: LogPlace | undefined) =>
+const placeOf = (live: readonly number[], log: LogPlace | undefined, roster?: ClusterRoster) =>
   new PartitionPlaces(
-    { config: () => CONFIG, partitions: { placeOf: () => log as LogPlace } },
+    { config: () => CONFIG, roster, partitions: { placeOf: () => log as LogPlace } },
     { logOf: () => (log === undefined ? undefined : 20) },
     { live, pick: () => live.at(-1) ?? 0 },
   ).of(TOPIC, 0)
@@ -40,6 +41,21 @@ describe('the place of a partition', () => {
     for (const leader of [undefined, 1]) {
       assert.deepEqual(placeOf([2, 3], { leader, replicas: [1, 2, 3] }), { leader: 3, replicas: [3, 1, 2], inSync: [3, 2], offline: [1] })
     }
+  })
+
+  it('reports an engine without the broker role as offline only when it is fenced', () => {
+    const roster: ClusterRoster = {
+      hasRole: (node, role) => role === 'engine' || node === 1,
+      members: () => [1, 2, 3],
+      serving: () => [],
+      isDown: (node) => node === 3,
+    }
+    assert.deepEqual(placeOf([1], { leader: 2, replicas: [1, 2, 3] }, roster), {
+      leader: 1,
+      replicas: [1, 2, 3],
+      inSync: [1, 2],
+      offline: [3],
+    })
   })
 
   it('names the storage nodes as replicas where brokers are nodes of their own', () => {

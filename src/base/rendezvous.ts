@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shares keys out among nodes by highest random weight: every node gets the same result from the same list, whatever it has seen before.
-import { crc32c } from '#base/binary/crc32c'
+import { crc32c } from './binary/crc32c.ts'
 
 /** `nodes` is ascending and not empty. */
 export function nodeInCharge(nodes: readonly number[], key: string): number {

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tracks the brokers and engines that are serving, and assigns each data group's duties (wills, session expiry, delayed messages) to one node.
+//
+// A node records its incarnation in a cluster table once it has started, and counts as serving until that incarnation is fenced or the node leaves. Every node
+// derives the assignment from this replicated state, so failover needs no messages of its own. While replicas differ, two nodes may act for one group, as two
+// leaders may: the logs deduplicate by sequence, and session writes are fenced by epoch (D-036).
+import { hasLogs } from '#base/broker-node'
+import type { Component } from '#base/component'
+import { ignoreFailure } from '#base/error'
+import { Rounds } from '#base/pace/rounds'
+import type { Clock } from '#base/port/clock'
+import type { NodeId } from '#base/port/peer-transport'
+import { nodeInCharge } from '#base/rendezvous'
+import type { ClusterRoster, ServingRole } from '#contract/client/cluster/cluster-roster'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+
+const ROUND_MS = 1_000
+
+export interface RosterView {
+  readonly self: NodeId
+  readonly standing: Pick<ClusterStanding, 'life' | 'isFenced'>
+  readonly members: () => readonly NodeId[]
+  readonly rolesOf: (node: NodeId) => readonly string[]
+  /** Whether this node leads the root metadata group. */
+  readonly leads: () => boolean
+}
+
+export interface DutyGroup {
+  readonly id: number
+  readonly leads: boolean
+  /** 0 while no leader is known. */
+  readonly leader: NodeId
+}
+
+export class Roster implements Component, ClusterRoster {
+  readonly name = 'roster'
+  readonly #view: RosterView
+  /** The boot epoch under which each node last served, by node id. */
+  readonly #epochs: ClusterTable<number>
+  readonly #rounds: Rounds
+
+  /** Must start after the node's broker and engine. */
+  constructor(clock: Clock, tables: ClusterTables, view: RosterView) {
+    this.#view = view
+    this.#epochs = tables.table('roster', (value) => (typeof value === 'number' ? value : undefined))
+    this.#rounds = new Rounds(clock, ROUND_MS, () => this.#update().catch(ignoreFailure))
+  }
+
+  async start(): Promise<void> {
+    await this.#epochs.follow(() => undefined)
+    await this.#update().catch(ignoreFailure)
+    this.#rounds.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#rounds.stop()
+  }
+
+  hasRole(node: NodeId, role: ServingRole): boolean {
+    return this.#view.rolesOf(node).includes(role)
+  }
+
+  members(role: ServingRole): readonly NodeId[] {
+    return this.#view
+      .members()
+      .filter((node) => this.hasRole(node, role))
+      .sort((a, b) => a - b)
+  }
+
+  serving(role: ServingRole): readonly NodeId[] {
+    return this.members(role).filter((node) => this.#epochs.entries.has(String(node)) && !this.isDown(node))
+  }
+
+  isDown(node: NodeId): boolean {
+    const bootEpoch = this.#epochs.entries.get(String(node))
+    return bootEpoch !== undefined && this.#view.standing.isFenced({ node, bootEpoch })
+  }
+
+  /** Whether this node has the group's duties. A leader that can publish keeps them; those of a meta-only leader go to a serving broker. */
+  hasDutiesOf({ id, leads, leader }: DutyGroup): boolean {
+    const { self, rolesOf } = this.#view
+    if (leader === 0 || hasLogs(rolesOf(leader))) return leads
+    const brokers = this.serving('broker')
+    return brokers.length > 0 && nodeInCharge(brokers, String(id)) === self
+  }
+
+  /** Records the current incarnation, which changes when a fenced node registers again. The leader also removes former members. */
+  async #update(): Promise<void> {
+    const { self, standing, members, rolesOf, leads } = this.#view
+    const { bootEpoch } = standing.life
+    const isServing = hasLogs(rolesOf(self)) && members().includes(self)
+    if (isServing && this.#epochs.entries.get(String(self)) !== bootEpoch) await this.#epochs.put(String(self), bootEpoch)
+    if (!leads()) return
+    for (const name of [...this.#epochs.entries.keys()]) if (!members().includes(Number(name))) await this.#epochs.remove(name)
+  }
+}
