@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The server under test: one process for each test file, with names that no two tests share.
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { must } from '#base/assert'
-import type { ServerProcess } from '../../cluster/server-process.ts'
+import type { ServerProcess, TestLife } from '../../cluster/server-process.ts'
 import { Client } from './client.ts'
 import type { Connack } from './decode.ts'
 import { startNodes } from './nodes.ts'
@@ -28,14 +25,15 @@ export class Broker {
   /** Registers the hooks that start and stop the server. `version`: of clients that do not say. `settings`: 'mqtt.max_qos=1'. `config`: text of a file. */
   constructor(version: Version, settings: readonly string[] = [], config?: string) {
     this.#version = version
-    const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
+    const cleanups: (() => Promise<void> | void)[] = []
+    const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
     before(async () => {
-      this.#nodes = await startNodes({ directory, settings, ...(config === undefined ? {} : { config }) })
+      this.#nodes = await startNodes(life, { settings, ...(config === undefined ? {} : { config }) })
     })
     after(async () => {
       for (const client of this.#clients) client.destroy()
       await Promise.all(this.#nodes.map((node) => node.stop()))
-      rmSync(directory, { recursive: true, force: true })
+      for (const cleanup of cleanups) await cleanup()
     })
   }
 

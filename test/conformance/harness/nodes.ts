@@ -1,26 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes under test: one, or a cluster of which the tests know only the second node.
+// The nodes under test: one, or a cluster of which the tests know only one broker.
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { must } from '#base/assert'
-import { freePort, ServerProcess } from '../../cluster/server-process.ts'
+import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../../cluster/server-process.ts'
 
-/** TEST_NODES=3 runs the tests against a cluster. */
-const NODES = Number(process.env['TEST_NODES'] ?? 1)
+/** TEST_NODES=3 runs the tests against three nodes with all roles, TEST_NODES=split against three meta nodes, three engines and two brokers. */
+const NODES = process.env['TEST_NODES'] ?? '1'
 /** A node that stops sends its clients to the others. */
-export const HAS_OTHERS = NODES > 1
+export const HAS_OTHERS = NODES !== '1'
 
 export interface NodesOptions {
-  readonly directory: string
   readonly settings: readonly string[]
   readonly config?: string
 }
 
 /** All nodes, the one that the tests talk to first. Resolves when all are ready. */
-export async function startNodes({ directory, settings, ...rest }: NodesOptions): Promise<readonly ServerProcess[]> {
-  if (NODES === 1) return [await ServerProcess.start({ directory, settings, ...rest })]
+export async function startNodes(context: TestLife, { settings, ...rest }: NodesOptions): Promise<readonly ServerProcess[]> {
+  if (NODES === 'split') {
+    // Loaded on demand: it imports most of the server.
+    const { MetaCluster, SPLIT_LAYOUT } = await import('../../cluster/meta-cluster.ts')
+    const cluster = await MetaCluster.startLayout(context, SPLIT_LAYOUT, { settings, ...rest })
+    return [...cluster.brokers, ...cluster.nodes.map((node) => cluster.process(node))]
+  }
+  const directory = temporaryDirectory(context)
+  if (NODES === '1') return [await ServerProcess.start({ directory, settings, ...rest })]
   const ports: number[] = []
-  while (ports.length < NODES) ports.push(await freePort())
+  while (ports.length < Number(NODES)) ports.push(await freePort())
   const addresses = ports.map((port, at) => `${at + 1}=127.0.0.1:${port}`).join(',')
   const nodes = await Promise.all(
     ports.map((port, at) => {

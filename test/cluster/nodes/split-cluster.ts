@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Three meta nodes, three engines and two brokers. Only the brokers have Kafka settings, and only the others have the configuration file.
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
+import { freePort, type ServerProcess, type TestLife } from '../server-process.ts'
+
+export const META_NODES = [1, 2, 3] as const
+export const ENGINES = [4, 5, 6] as const
+
+export interface SplitBroker {
+  readonly id: number
+  readonly process: ServerProcess
+  /** Of its Kafka listener. */
+  readonly bootstrap: string
+}
+
+export interface SplitCluster {
+  readonly cluster: MetaCluster
+  /** In the order of their ids. */
+  readonly brokers: readonly [SplitBroker, SplitBroker]
+}
+
+export async function startSplitCluster(context: TestLife, config = ''): Promise<SplitCluster> {
+  const settings = [`admin.password=${PASSWORD}`, 'mqtt.sys_interval=1s']
+  const cluster = await MetaCluster.startLayout(context, { ...SPLIT_LAYOUT, brokers: 0 }, { settings, config })
+  const startBroker = async (name: string): Promise<SplitBroker> => {
+    const port = await freePort()
+    const process = await cluster.spawnBroker(name, { settings: [...settings, `kafka.port=${port}`, 'kafka.initial_rebalance_delay=0s'] })
+    await process.untilReady()
+    const { nodeId } = (await (await ConnectorApi.login(process.httpPort)).ask('GET', '/node')) as { nodeId: number }
+    return { id: nodeId, process, bootstrap: `127.0.0.1:${port}` }
+  }
+  const [one, other] = await Promise.all([startBroker('one'), startBroker('other')])
+  return { cluster, brokers: one.id < other.id ? [one, other] : [other, one] }
+}
