@@ -57,8 +57,10 @@ async function main(command: Command): Promise<void> {
     case 'check': {
       const { checkFiles } = await import('./configuration/check-files.ts')
       const { withNumbersOfData } = await import('./cluster/shared-numbers.ts')
+      const { withAssignedId } = await import('./cluster/assigned-id.ts')
       const files = new NodeFileReader()
-      const problems = await checkFiles(files, (await withNumbersOfData(files, await loadAll(command))).config)
+      const loaded = await withAssignedId(files, await loadAll(command))
+      const problems = await checkFiles(files, (await withNumbersOfData(files, loaded)).config)
       for (const problem of problems) say(problem)
       if (problems.length === 0) process.stdout.write('the configuration is valid\n')
       return process.exit(problems.length === 0 ? EXIT.clean : EXIT.usage)
@@ -196,7 +198,8 @@ function shell(): Shell {
 }
 
 async function administer(command: CtlCommand): Promise<boolean> {
-  const { config } = load(command.options)
+  const { withAssignedId } = await import('./cluster/assigned-id.ts')
+  const { config } = await withAssignedId(new NodeFileReader(), load(command.options))
   const { runOperatorCommand } = await import('./command/ctl.ts')
   try {
     return await runOperatorCommand(command, config, {

@@ -11,8 +11,10 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { compileEarly, descriptorLimit, NodeFileReader, openDescriptors, programFiles, takeMemoryVariables } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
+import { withAssignedId } from './cluster/assigned-id.ts'
 import { enterCluster } from './cluster/broker-node.ts'
 import { openClusterGrpc } from './cluster/cluster-grpc.ts'
+import { joinAsEngine } from './cluster/engine-node.ts'
 import { takeSecret } from './cluster/join-token.ts'
 import { withNumbers } from './cluster/shared-numbers.ts'
 import { composeNode } from './compose/node.ts'
@@ -76,13 +78,16 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
   const stop = stopOnSignals(node, early, say)
   worker?.follow({ stop, reload: () => reloader.request() })
   const { nodeId, roles, dataPath } = given.config
-  early.logger.log('info', 'starting', { version, node: nodeId, roles: roles.join(' '), data: dataPath })
+  const hasOwnId = roles.includes('meta') || given.settings.get('node_id')?.source.kind !== 'default'
+  early.logger.log('info', 'starting', { version, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
   try {
     const files = new NodeFileReader()
-    await takeSecret({ ...early, files }, given.config)
+    const identified = await withAssignedId(files, given)
+    await takeSecret({ ...early, files }, identified.config)
     const runtime = worker?.runtime ?? (await readRuntimeValues(files, dataPath))
     const read = (values: RuntimeValues): Promise<ConfigReading> => readAgain(early.clock, reloader.running, values)
-    const loaded = await withNumbers({ ...early, files }, runtime.version === 0 ? given : accepted(await read(runtime)))
+    const current = runtime.version === 0 ? identified : await withAssignedId(files, accepted(await read(runtime)))
+    const loaded = await joinAsEngine({ ...early, files }, await withNumbers({ ...early, files }, current))
     reloader.complete(loaded, runtime)
     const workers = loaded.config.broker.workers > 1 ? new NodeWorkers(early, reloader, loaded.config.broker.workers) : undefined
     const { config: own } = workers?.asMember(loaded) ?? loaded

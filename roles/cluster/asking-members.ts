@@ -1,16 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a node that is not composed yet asks the members of its cluster, for as long as it takes to get an answer.
+import { hostOf, isLoopback, isWildcard, portOf } from '#base/address'
 import { BROKER_NODES_FROM, onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
 import type { Logger } from '#base/port/logger'
-import { CryptoRandom } from '#runtime'
+import { CryptoRandom, ownAddressTowards } from '#runtime'
 import { createOperatorClient, type OperatorClient } from '#server'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { withHealth } from '../wiring/waiting-health.ts'
 import { linkOptions } from './cluster-grpc.ts'
 
+/** Deadline of one call that a joining node makes. */
+export const ADMISSION_MS = 10_000
+const AWAITING_ADMISSION = 'waiting to be let in by the cluster'
 const PAUSE_MS = 1_000
 /** A node that waits says so once in so many rounds. */
 const ROUNDS_QUIET = 10
@@ -39,7 +45,7 @@ export async function askMembers<Answer>(
 ): Promise<Answer> {
   const self = { clusterName: config.clusterName, nodeId: onlyServesClients(config.roles) ? BROKER_NODES_FROM : config.nodeId }
   const clientPorts = { clock: ports.clock, random: new CryptoRandom(), logger: SILENT }
-  const operator = createOperatorClient(clientPorts, self, await linkOptions(ports.files, config))
+  const operator = createOperatorClient(clientPorts, self, await linkOptions(ports.files, { ...config, ...self }))
   try {
     return await untilAnswered(ports, config, waiting, () => ask(operator))
   } finally {
@@ -64,4 +70,36 @@ export function untilAnswered<Answer>(
       await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
     }
   })
+}
+
+/**
+ * Calls `admit` with each member of `meta_addrs` in turn until one call succeeds. `nodeIp` is where that member can reach this node.
+ * A rejection with configInvalid is final; other platform errors are retried.
+ */
+export function askForAdmission<Answer>(
+  ports: AskingPorts,
+  config: Config,
+  admit: (operator: OperatorClient, member: number, nodeIp: string) => Promise<Answer>,
+): Promise<Answer> {
+  return askMembers(ports, config, { told: AWAITING_ADMISSION, logged: AWAITING_ADMISSION }, async (operator) => {
+    operator.setPeers(new Map(config.metaAddrs.map(({ node, address }) => [node, address])))
+    const problems = new Set<string>()
+    for (const { node, address } of config.metaAddrs) {
+      try {
+        return { answer: await admit(operator, node, await advertisedHost(config.nodeIp, address)) }
+      } catch (error) {
+        if (!isPlatformError(error) || error.code === ERROR_CODES.configInvalid) throw error
+        problems.add(error.message)
+      }
+    }
+    return { problem: [...problems].join('; ') }
+  })
+}
+
+/** Unless `node_ip` is routable, a joining node advertises the local address of its route to the member. */
+async function advertisedHost(nodeIp: string, member: string): Promise<string> {
+  if (!isLoopback(nodeIp) && !isWildcard(nodeIp)) return nodeIp
+  const own = await ownAddressTowards(hostOf(member), portOf(member))
+  if (own === undefined) throw new PlatformError(ERROR_CODES.unreachable, `cannot reach ${member}`)
+  return isLoopback(own) && isLoopback(nodeIp) ? nodeIp : own
 }

@@ -42,7 +42,7 @@ export async function withNumbers(ports: AskingPorts, loaded: LoadedConfig): Pro
 }
 
 /** Undefined also for one that cannot be read: whoever opens the data says why. */
-async function identityOf(files: FileReader, dataPath: string): Promise<Identity | undefined> {
+export async function identityOf(files: FileReader, dataPath: string): Promise<Identity | undefined> {
   try {
     const identity = decodeIdentity(await files.read(`${dataPath}/${IDENTITY_FILE}`))
     return typeof identity === 'string' ? undefined : identity

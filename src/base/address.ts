@@ -12,6 +12,9 @@ export function hostOf(address: string): string {
   return host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
 }
 
+/** The port of a joined address. */
+export const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1))
+
 const NODE_ADDRESS = /^([\w.-]{1,253}|\[[\da-fA-F:.]+\]):([1-9]\d{0,4})$/
 
 /** Whether it is a host and a port, as nodes are reached at. */

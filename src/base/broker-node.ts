@@ -1,10 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes that only serve clients. They have no data: each start is a new member of the cluster, with an id that the cluster gives it, and of the logs they keep what is newest, in memory.
 
-/** Ids from here on are theirs. Those of other nodes are given by people, and are lower. */
+/** The cluster assigns the ids from here on: to brokers, except for the range of engines below. Configured ids are lower. */
 export const BROKER_NODES_FROM = 2 ** 16
 
-export const isBrokerNode = (node: number): boolean => node >= BROKER_NODES_FROM
+/** The range for engines without a configured `node_id`. Its first id is a placeholder for an engine that has not joined yet. */
+export const ASSIGNED_ENGINES_FROM = 1_000_000
+const ASSIGNED_ENGINES_END = 1_100_000
+
+export const isAssignedEngine = (node: number): boolean => node >= ASSIGNED_ENGINES_FROM && node < ASSIGNED_ENGINES_END
+
+/** Whether the node joined by itself. Such a node has no stable address and never votes in the metadata groups. */
+export const hasAssignedId = (node: number): boolean => node >= BROKER_NODES_FROM
+
+export const isBrokerNode = (node: number): boolean => hasAssignedId(node) && !isAssignedEngine(node)
+
+export const brokerIdAfter = (node: number): number => (isAssignedEngine(node + 1) ? ASSIGNED_ENGINES_END : node + 1)
 
 export const onlyServesClients = (roles: readonly string[]): boolean => roles.length === 1 && roles[0] === 'broker'
 

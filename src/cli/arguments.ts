@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The command line of `robustmq ctl`.
+
 import { isNodeAddress } from '#base/address'
+import { isAssignedEngine } from '#base/broker-node'
 import { parseDuration } from '#base/config/text/duration'
 import type { NodeId } from '#base/port/peer-transport'
 
@@ -56,7 +58,7 @@ Exit codes: 0 done, 1 failed, 2 wrong usage or configuration. A change that fail
 `
 
 const TIMEOUT_MS = 60_000
-const NODE_ID = /^[1-9]\d{0,4}$/
+const NODE_ID = /^[1-9]\d{0,6}$/
 const NODE_ID_MAX = 65_535
 
 /** `words` are those after `ctl`. */
@@ -151,7 +153,7 @@ function tokenOrder(operands: readonly string[], valid: string | undefined): Clu
 
 function nodeOf(word: string | undefined): NodeId | undefined {
   const node = Number(NODE_ID.exec(word ?? '')?.[0])
-  return node <= NODE_ID_MAX ? node : undefined
+  return node <= NODE_ID_MAX || isAssignedEngine(node) ? node : undefined
 }
 
 function viaOf(word: string | undefined): CtlOptions['via'] | 'invalid' {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes of a cluster by its operator. Each group has its own leader, which is asked for its part; what is done already is left as it is, and what fails
 // for a reason that passes is tried again until the time is up (R34: learner first, vote when caught up, demotion before removal).
-import { isBrokerNode } from '#base/broker-node'
+import { isAssignedEngine, isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -53,6 +53,7 @@ export class ClusterChange {
 
   /** Resolves with what there is to say at the end. */
   async add(node: NodeId, address: string): Promise<string> {
+    if (isAssignedEngine(node)) throw refused(`the cluster assigns ids such as ${node}: an engine without a node_id joins by itself`)
     const { groups, members } = await this.#lookAtLeaders()
     const isKnown = groups.some((group) => isMember(group, node))
     const before = members.find((member) => member.node === node)
@@ -82,6 +83,9 @@ export class ClusterChange {
 
   /** All of them get their votes in one change of each group: of two voters either one stops the other. */
   async promote(promoted: readonly NodeId[]): Promise<string> {
+    // Such an engine needs the metadata quorum to start, so it cannot be part of that quorum.
+    const engine = promoted.find(isAssignedEngine)
+    if (engine !== undefined) throw refused(`node ${engine} has no meta role, and gets its votes in the logs without being promoted`)
     const before = await this.#lookAtLeaders()
     for (const node of promoted) {
       const missing = changedGroups(before).filter((group) => !isMember(group, node) && mayHave(before, node, group))

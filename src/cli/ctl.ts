@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Carries one order out, and tells how it went. Results go to standard output, what happens meanwhile to standard error.
 import { must } from '#base/assert'
-import { isBrokerNode } from '#base/broker-node'
+import { hasAssignedId } from '#base/broker-node'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
@@ -75,7 +75,7 @@ function carryOut(order: ChangeOrder, change: ClusterChange): Promise<string> {
 const membersOf = ({ nodes }: ClusterPicture): ReadonlyMap<NodeId, string> =>
   new Map(
     nodes
-      .filter(({ node, address, problem }) => address !== '' && problem === undefined && !isBrokerNode(node))
+      .filter(({ node, address, problem }) => address !== '' && problem === undefined && !hasAssignedId(node))
       .slice(0, MEMBERS_MAX)
       .map(({ node, address }) => [node, address]),
   )

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What an operator is told to do after a node was added or has got its vote, so that a cluster does not stay as it is unsafe.
-import { isBrokerNode } from '#base/broker-node'
+import { hasAssignedId } from '#base/broker-node'
 import type { NodeId } from '#base/port/peer-transport'
 import type { ClusterPicture } from './cluster-look.ts'
 
@@ -15,7 +15,7 @@ export function nodesInWords(nodes: readonly NodeId[]): string {
 /** The group of the metadata stands for all: commands treat them alike. */
 export function stepAfterAdd({ groups: [metadata] }: ClusterPicture): string {
   const { voters = [] } = metadata ?? {}
-  const learners = (metadata?.learners ?? []).filter((node) => !isBrokerNode(node))
+  const learners = (metadata?.learners ?? []).filter((node) => !hasAssignedId(node))
   if (learners.length === 0) return 'It has its votes already'
   if (learners.length > 1 || voters.length % 2 === 0)
     return `To give ${learners.length === 1 ? 'it its vote' : `${nodesInWords(learners)} their votes in one change`}: ${PROMOTE} ${learners.join(' ')}`

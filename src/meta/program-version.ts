@@ -4,7 +4,10 @@
 import { COMMAND } from './command/command.ts'
 
 /** Raise it by one together with the first command or snapshot format of a release that the release before does not know. */
-export const PROGRAM_VERSION = 5
+export const PROGRAM_VERSION = 6
+
+/** Engines with assigned ids came with this version: before, a member would take them for brokers, and evict them. */
+export const ASSIGNED_ENGINES_SINCE = 6
 
 /** Replicas of logs that do not have all records came with this version: before, a member would take them for whole. */
 export const PARTIAL_REPLICAS_SINCE = 3

@@ -29,6 +29,8 @@ const PLACES: readonly Place[] = [
 export function planReload(running: LoadedConfig, next: LoadedConfig): ReloadPlan {
   const changed = PLACES.filter(({ path }) => {
     const after = next.settings.get(path)
+    // A value that the cluster supplied, such as an assigned node id, is not changed by still leaving its key out.
+    if (after?.source.kind === 'default' && running.settings.get(path)?.source.kind === 'stored') return false
     return !isSame(running.settings.get(path)?.value, after?.value) && !isLeftToData(path, after?.source.kind)
   })
   const pathsOf = (effect: Place['effect']): readonly string[] => changed.filter((place) => place.effect === effect).map(({ path }) => path)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes without data come and go by themselves: they are let in when they ask, follow all groups of the metadata without a vote, and are let go when they say so, or were dead for a minute.
 // Logs have the members that the metadata has.
-import { BROKER_NODES_FROM, isBrokerNode } from '#base/broker-node'
+import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
@@ -103,7 +103,7 @@ export class BrokerNodes implements Component {
     await this.#known()
     for (;;) {
       const known = [...this.#table.entries.keys()].map(Number)
-      const node = Math.max(BROKER_NODES_FROM, ...known) + 1
+      const node = brokerIdAfter(Math.max(BROKER_NODES_FROM, ...known))
       if (!(await this.#table.add(String(node), { address }))) continue
       await this.#addresses.setAddress(node, address)
       this.#ports.logger.log('info', 'a node that serves clients joins', { node, address })

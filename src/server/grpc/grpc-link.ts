@@ -8,6 +8,7 @@ import {
   type Metadata,
   type ServiceError,
 } from '@grpc/grpc-js'
+import { hasAssignedId } from '#base/broker-node'
 import type { NodeAddress } from '#base/config/key'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -17,7 +18,7 @@ import type { Random } from '#base/port/random'
 import type { RpcPeer } from '#contract/client/cluster/rpc'
 import { asIs, NO_BYTES, pathOf } from './grpc-call.ts'
 import { type ClusterProtection, channelCredentials, channelOptions } from './grpc-options.ts'
-import { type PeerRegistry, refusal } from './trust/peer-registry.ts'
+import { type PeerRegistry, refusal, refusalReasonOf } from './trust/peer-registry.ts'
 import { HELLO_KEY, metadataOf, NONCE_BYTES, PROOF_KEY } from './trust/reception.ts'
 import { isSeal, sealOfCalled, sealOfCaller, sealOfSocket } from './trust/seal.ts'
 import { GrpcCallerWire } from './wire/grpc-wire.ts'
@@ -185,6 +186,11 @@ function prove(clock: Clock, client: Client, metadata: Metadata): Promise<string
 /** Before the meeting it is not known who answers: whatever they say, it is no more than that this node was not let in. */
 function openFailure(to: NodeId, address: string, cause: ServiceError, isMet: boolean): PlatformError {
   const failure = failureOf(cause)
+  // Containers inherit each other's addresses: the node is down or has moved, and nothing is misconfigured.
+  if (failure !== undefined && hasAssignedId(to) && refusalReasonOf(failure) === 'node')
+    return new PlatformError(ERROR_CODES.unreachable, `cannot reach node ${to}: another node now has its last address, ${address}`, {
+      detail: { node: to, address },
+    })
   if (failure !== undefined) return isMet ? failure : new PlatformError(failure.code, failure.message)
   const text = `cannot reach node ${to} at ${address}: ${REASON.exec(cause.details)?.[1] ?? cause.details}`
   return new PlatformError(ERROR_CODES.unreachable, text, { detail: { node: to, address, isRefused: REFUSED.test(cause.details) }, cause })

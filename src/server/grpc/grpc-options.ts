@@ -3,7 +3,7 @@
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { ChannelCredentials, type ChannelOptions, experimental, ServerCredentials } from '@grpc/grpc-js'
-import { isBrokerNode } from '#base/broker-node'
+import { isAssignedEngine, isBrokerNode } from '#base/broker-node'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
@@ -15,8 +15,13 @@ export interface ClusterProtection {
   readonly tls: ClusterTls | undefined
 }
 
-/** The name that the certificate of a node is for, as its common name or as an alternative one. Nodes that are given their ids at each start share one. */
-export const certificateName = (node: NodeId): string => (isBrokerNode(node) ? 'node-broker' : `node-${node}`)
+/** The name that the certificate of a node is for, as its common name or as an alternative one. Nodes with assigned ids share one per kind. */
+export const certificateName = (node: NodeId): string => `node-${isBrokerNode(node) ? 'broker' : isAssignedEngine(node) ? 'engine' : node}`
+
+function reasonForName(node: NodeId): string {
+  if (isBrokerNode(node)) return 'nodes and workers that only serve clients show it'
+  return isAssignedEngine(node) ? 'engines without a node_id show it' : `node_id is ${node}`
+}
 
 /** Throws configInvalid for what cannot be used, or is not for this node: the others would only refuse it. */
 export function checkClusterTls({ cert, key, ca }: ClusterTls, node: NodeId): void {
@@ -28,9 +33,7 @@ export function checkClusterTls({ cert, key, ca }: ClusterTls, node: NodeId): vo
   }
   const name = certificateName(node)
   if (new X509Certificate(cert.bytes).checkHost(name) === undefined)
-    throw invalid(
-      `cluster.tls_cert ${cert.path} is not for "${name}": issue one with that name, as ${isBrokerNode(node) ? 'nodes and workers that only serve clients show it' : `node_id is ${node}`}`,
-    )
+    throw invalid(`cluster.tls_cert ${cert.path} is not for "${name}": issue one with that name, as ${reasonForName(node)}`)
 }
 
 /** A peer that answers no ping is gone: within four seconds the other side knows, whatever became of its packets. */

@@ -21,7 +21,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
     ...checkOrders(config),
     ...checkRoles(config),
     ...checkWorkers(config),
-    ...checkCluster(config),
+    ...checkCluster(config, isSet),
     ...checkSizes(config, isSet),
     ...checkArchives(config),
   ]

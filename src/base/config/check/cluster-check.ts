@@ -9,14 +9,18 @@ import { formatDuration } from '../text/duration.ts'
 /** Elections must not be caused by a beat or two that are late (R16). */
 const HEARTBEATS_IN_ELECTION_TIMEOUT = 10
 
-export const checkCluster = (config: Config): readonly Conflict[] => [
-  ...checkMembers(config),
+export const checkCluster = (config: Config, isSet: (path: string) => boolean): readonly Conflict[] => [
+  ...(mayBeAssignedId(config, isSet) ? [] : checkMembers(config)),
   ...checkSecret(config.cluster),
   ...checkToken(config.cluster),
   ...checkCertificates(config.cluster),
   ...checkProtection(config),
   ...checkTiming(config.meta),
 ]
+
+/** Whether this is an engine outside the metadata quorum that leaves its id to the cluster. `join = false` makes it a founder. */
+export const mayBeAssignedId = ({ roles, metaAddrs, join }: Config, isSet: (path: string) => boolean): boolean =>
+  roles.includes('engine') && !roles.includes('meta') && metaAddrs.length > 0 && !isSet('node_id') && (join || !isSet('join'))
 
 function checkMembers({ nodeId, metaAddrs, join, roles }: Config): readonly Conflict[] {
   // It is given its id.

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides whether the cluster assigns this node's id, and completes the configuration accordingly. Changes nothing on disk.
+import { hostOf, portOf } from '#base/address'
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/broker-node'
+import { mayBeAssignedId } from '#base/config/check/cluster-check'
+import { type LoadedConfig, settle } from '#base/config/load'
+import { formatProblem } from '#base/config/problem'
+import type { Config } from '#base/config/schema'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { FileReader } from '#base/port/file-reader'
+import { reachesListener } from '#runtime'
+import { IDENTITY_FILE } from './identity.ts'
+import { identityOf } from './shared-numbers.ts'
+
+/**
+ * For an engine without `node_id`: the configuration with the id in its data or, before the first start, with the placeholder
+ * ASSIGNED_ENGINES_FROM. Any other configuration is returned as it is.
+ */
+export async function withAssignedId(files: FileReader, loaded: LoadedConfig): Promise<LoadedConfig> {
+  const { config, settings } = loaded
+  if (!mayBeAssignedId(config, (path) => settings.get(path)?.source.kind !== 'default')) return loaded
+  const hasData = (await files.stamp(`${config.dataPath}/${IDENTITY_FILE}`)) !== undefined
+  if (!hasData && (await meansDefaultId(config))) return loaded
+  const node = hasData ? Number((await identityOf(files, config.dataPath))?.settings.get('node_id')) : ASSIGNED_ENGINES_FROM
+  return isAssignedEngine(node) ? withMembership(loaded, node, config.nodeIp) : loaded
+}
+
+/** Throws configInvalid when the address does not fit the rest of the configuration, such as an unprotected one beyond loopback. */
+export function withMembership(loaded: LoadedConfig, node: number, nodeIp: string): LoadedConfig {
+  const settings = new Map(loaded.settings)
+  const values = [
+    ['node_id', node],
+    ['node_ip', nodeIp],
+    ['join', true],
+  ] as const
+  for (const [path, value] of values)
+    if (settings.get(path)?.value !== value) settings.set(path, { value, source: { kind: 'stored', name: 'the cluster' } })
+  const outcome = settle(settings)
+  if (outcome.kind === 'refused') throw new PlatformError(ERROR_CODES.configInvalid, outcome.problems.map(formatProblem).join('\n'))
+  return outcome
+}
+
+/** An engine is node 1 by default when `meta_addrs` gives that id its own address, or when it waits for `ctl cluster add 1`. */
+async function meansDefaultId({ nodeId, nodeIp, grpcPort, metaAddrs, join, cluster }: Config): Promise<boolean> {
+  const address = metaAddrs.find(({ node }) => node === nodeId)?.address
+  if (address === undefined) return join && cluster.joinToken === ''
+  return portOf(address) === grpcPort && (await reachesListener(hostOf(address), nodeIp))
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// How an engine with an assigned id enters its cluster. It does so at every start, because its address may have changed.
+//
+// The file `admission` is checked JSON {"version", "key"}. The random key is durable before an id is claimed for it, so a crash never
+// costs a second id. The id itself is stored in the identity file, which is created once the engine is a member.
+import { joinAddress } from '#base/address'
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine, onlyServesClients } from '#base/broker-node'
+import type { LoadedConfig } from '#base/config/load'
+import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { replaceFile } from '#base/replace-file'
+import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
+import type { MetaMember } from '#contract/client/meta-admin-client'
+import { type AdmissionAccess, admitEngine, RpcAdminClient, RpcKvClient } from '#meta'
+import { CryptoRandom } from '#runtime'
+import type { OperatorClient } from '#server'
+import { openDisk } from '../disk-room.ts'
+import { ADMISSION_MS, type AskingPorts, askForAdmission } from './asking-members.ts'
+import { withMembership } from './assigned-id.ts'
+
+const ADMISSION_FILE = 'admission'
+const VERSION = 1
+const KEY_BYTES = 16
+const PROBE_MS = 2_000
+
+/**
+ * Takes the result of `withAssignedId`, and returns the configuration with the engine's id and current address; that of any other node
+ * is returned as it is. Waits for a quorum as long as it takes. Rejects with configInvalid, dataDamaged or dataVersion.
+ */
+export async function joinAsEngine(ports: AskingPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
+  const { config } = loaded
+  // A worker inherits the id of its node.
+  if (!isAssignedEngine(config.nodeId) || onlyServesClients(config.roles)) return loaded
+  const known = config.nodeId === ASSIGNED_ENGINES_FROM ? undefined : config.nodeId
+  const key = await openKey(ports, config, known === undefined)
+  return await askForAdmission(ports, config, async (operator, member, nodeIp) => {
+    // Validates the address before the cluster hears of it.
+    const located = withMembership(loaded, config.nodeId, nodeIp)
+    const address = joinAddress(nodeIp, config.grpcPort)
+    const node = await admitEngine(accessThrough(operator, member, config), { key, node: known, address })
+    ports.logger.log('info', 'joined the cluster', { node, address })
+    return withMembership(located, node, nodeIp)
+  })
+}
+
+async function openKey({ files, clock, logger }: AskingPorts, config: Config, mayCreate: boolean): Promise<string> {
+  const path = `${config.dataPath}/${ADMISSION_FILE}`
+  const exists = (await files.stamp(path)) !== undefined
+  if (!exists && mayCreate) {
+    const key = new CryptoRandom().bytes(KEY_BYTES).toString('hex')
+    await replaceFile(await openDisk(clock, logger, config), ADMISSION_FILE, encodeCheckedJson({ version: VERSION, key }))
+    return key
+  }
+  const stored = exists ? decodeCheckedJson<{ readonly version: number; readonly key: string }>(await files.read(path)) : undefined
+  if (stored === undefined)
+    throw new PlatformError(
+      ERROR_CODES.dataDamaged,
+      `${path} is missing or corrupt: restore it from a copy of this node's data, or start a new engine with an empty data_path`,
+    )
+  if (stored.version > VERSION)
+    throw new PlatformError(ERROR_CODES.dataVersion, `${path} is of a newer version of RobustMQ: start that version`)
+  return stored.key
+}
+
+function accessThrough(operator: OperatorClient, member: number, { metaAddrs }: Config): AdmissionAccess {
+  const adminOf = (other: MetaMember, deadlineMs: number): RpcAdminClient => {
+    operator.setPeers(new Map([other, ...metaAddrs].map(({ node, address }) => [node, address])))
+    return new RpcAdminClient(operator.client, other.node, deadlineMs)
+  }
+  return {
+    kv: new RpcKvClient(operator.client, member),
+    member: new RpcAdminClient(operator.client, member, ADMISSION_MS),
+    leader: (leader) => adminOf(leader, ADMISSION_MS),
+    isRunning: async (other) => {
+      try {
+        await adminOf(other, PROBE_MS).members()
+        return true
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+        return false
+      }
+    },
+  }
+}

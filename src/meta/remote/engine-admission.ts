@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// How an engine without a configured id joins its cluster: it claims an id in the root metadata group, publishes its address, and adds
+// itself as a learner to every metadata group. The logs then take it in by themselves. Every step is idempotent, so the caller repeats
+// the whole after any failure or crash (D-046).
+//
+//   key := 'engine-id/' id        value := the admission key of the data directory that owns the id
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/broker-node'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
+import { leavingOf } from '#base/replacement'
+import type { KvClient } from '#contract/client/kv-client'
+import type { MetaAdminClient, MetaMember } from '#contract/client/meta-admin-client'
+import { ASSIGNED_ENGINES_SINCE } from '../program-version.ts'
+
+/** The cluster, as reached through one member. */
+export interface AdmissionAccess {
+  readonly kv: Pick<KvClient, 'get' | 'compareAndSet'>
+  readonly member: Pick<MetaAdminClient, 'members' | 'standing' | 'status' | 'setAddress'>
+  leader(member: MetaMember): Pick<MetaAdminClient, 'changeMembers'>
+  /** Whether a process with the member's id answers at the member's address. */
+  isRunning(member: MetaMember): Promise<boolean>
+}
+
+export interface JoiningEngine {
+  /** Random, and durable in the data directory before it is first used. */
+  readonly key: string
+  /** The id that its data was created with; undefined until it has joined once. */
+  readonly node: NodeId | undefined
+  readonly address: string
+}
+
+/** Resolves with the engine's id. Rejects with configInvalid when this data can never join; any other rejection is worth a retry. */
+export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine): Promise<NodeId> {
+  const { members } = await access.member.members()
+  requireUpgraded(members)
+  const node = engine.node ?? (await claimId(access.kv, engine.key))
+  if ((await ownerOf(access.kv, node)) !== engine.key)
+    throw refused(
+      `this cluster did not assign the id ${node} to the data in data_path: correct meta_addrs, or start with an empty data_path`,
+    )
+  const standing = await access.member.standing(node)
+  if (standing === 'removed' || (standing === 'stranger' && engine.node !== undefined)) throw refused(leavingOf(node))
+  const before = members.find((member) => member.node === node && member.address !== '')
+  if (before !== undefined && before.address !== engine.address && (await access.isRunning(before)))
+    throw notYet(`node ${node} is already running at ${before.address}: every engine needs its own data_path, not a shared or copied one`)
+  await access.member.setAddress(node, engine.address)
+  // Only at the first start: a restart must not undo a removal that is under way.
+  if (engine.node === undefined) await addLearner(access, node, members)
+  return node
+}
+
+/** Looks at the announced versions, because the cluster version of a new cluster stays low until its last founder has started. */
+function requireUpgraded(members: readonly MetaMember[]): void {
+  const registered = members.filter(({ address, programVersion }) => address !== '' && programVersion > 0)
+  if (registered.length === 0) throw notYet('the meta nodes are still starting')
+  const old = registered.find(({ programVersion }) => programVersion < ASSIGNED_ENGINES_SINCE)
+  if (old !== undefined)
+    throw notYet(`node ${old.node} runs an older release: upgrade all nodes, or give this engine a node_id and join = true`)
+}
+
+/** Ids are tried in order and never released, so a repeated claim finds its earlier one before it reaches a free id. */
+async function claimId(kv: AdmissionAccess['kv'], key: string): Promise<NodeId> {
+  for (let node = ASSIGNED_ENGINES_FROM + 1; isAssignedEngine(node); node++) {
+    const reply = await kv.compareAndSet(idKey(node), 0, Buffer.from(key))
+    if (reply.kind === 'done' || reply.item?.value.toString() === key) return node
+  }
+  throw refused('the cluster has no engine id left to assign: give this engine a node_id and join = true')
+}
+
+async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[]): Promise<void> {
+  for (const { group, leader, voters, learners, votesMax } of await access.member.status()) {
+    const isLog = votesMax > 0
+    if (isLog || voters.includes(node) || learners.includes(node)) continue
+    const leading = members.find((member) => member.node === leader && member.address !== '')
+    if (leading === undefined) throw notYet(`group ${group} has no leader`)
+    await access.leader(leading).changeMembers(group, 'addLearner', [node])
+  }
+}
+
+const ownerOf = async (kv: AdmissionAccess['kv'], node: NodeId): Promise<string | undefined> =>
+  (await kv.get(idKey(node))).item?.value.toString()
+
+const idKey = (node: NodeId): Buffer => Buffer.from(`engine-id/${node}`)
+
+const refused = (text: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, text)
+
+const notYet = (text: string): PlatformError => new PlatformError(ERROR_CODES.notReady, text)
