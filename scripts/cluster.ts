@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs a cluster of three nodes on this machine, for trying it out and for tests: npm run cluster.
+// Runs a cluster on this machine, for trying it out and for tests: npm run cluster.
 import { spawn, spawnSync } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
@@ -9,6 +9,7 @@ import { parseArgs } from 'node:util'
 import { createSecretFile } from '#runtime'
 
 const USAGE = `npm run cluster                   runs three nodes until you press Ctrl-C
+npm run cluster -- --split        runs each role on its own nodes: meta1 to meta3, engine1 to engine3, broker1 and broker2
 npm run cluster -- --background   starts them, and returns when they are ready
 npm run cluster -- status         says which nodes run and where they listen, and what the cluster says of itself
 npm run cluster -- kill N         ends a node without a word, as a power cut does; the others go on
@@ -19,16 +20,55 @@ npm run cluster -- help           shows this
   --directory DIR   where each node has its data, log and configuration: ./data/cluster
   --ports PORT      takes the ports from PORT on, ten for each node, in place of the usual ones
 
+N is 1, 2 or 3, or with --split a name such as engine2. Each layout has its own data; commands apply to the one started last.
 Keys of the configuration are set for all nodes by the environment: ROBUSTMQ_LOG__LEVEL=debug npm run cluster
 `
 
 const EXECUTABLE = fileURLToPath(new URL('../roles/robustmq.cjs', import.meta.url))
-const NODES = [1, 2, 3] as const
 /** Between two looks at nodes that start or stop, and at those that run. */
 const LOOK_MS = 250
 const WATCH_MS = 1000
 /** A node stops within 10 seconds. */
 const STOP_MS_MAX = 12_000
+const PORTS_PER_NODE = 10
+
+interface NodePlan {
+  /** As commands and messages name the node. */
+  readonly name: string
+  readonly directory: string
+  /** Of a founder. The other nodes join by themselves. */
+  readonly id?: number
+  /** Absent for a node with all roles. */
+  readonly role?: string
+}
+
+interface Layout {
+  readonly name: string
+  readonly description: string
+  readonly secretFile: string
+  /** In the order in which they get their ports. */
+  readonly nodes: readonly NodePlan[]
+}
+
+const withRole = (role: string, number: number): NodePlan => ({ name: `${role}${number}`, directory: `${role}${number}`, role })
+
+const COMBINED: Layout = {
+  name: 'combined',
+  description: 'three nodes',
+  secretFile: 'secret',
+  nodes: [1, 2, 3].map((id) => ({ name: String(id), directory: `node${id}`, id })),
+}
+
+const SPLIT: Layout = {
+  name: 'split',
+  description: 'three meta nodes, three engines and two brokers',
+  secretFile: 'split-secret',
+  nodes: [
+    ...[1, 2].map((number) => withRole('broker', number)),
+    ...[1, 2, 3].map((number) => withRole('engine', number)),
+    ...[1, 2, 3].map((id) => ({ ...withRole('meta', id), id })),
+  ],
+}
 
 interface Ports {
   readonly mqtt: number
@@ -39,9 +79,9 @@ interface Ports {
   readonly wss: number
 }
 
-/** The first node has the ports of a node on its own, unless `first` is given. */
-function portsOf(node: number, first: number | undefined): Ports {
-  const [next, nextTen] = [node - 1, 10 * (node - 1)]
+/** `next` counts the nodes from 0. The first one has the ports of a node on its own, unless `first` is given. */
+function portsOf(next: number, first: number | undefined): Ports {
+  const nextTen = PORTS_PER_NODE * next
   if (first === undefined)
     return { mqtt: 1883 + next, http: 58080 + next, grpc: 1228 + next, ws: 8083 + nextTen, tls: 8883 + next, wss: 8084 + nextTen }
   const from = first + nextTen
@@ -50,15 +90,17 @@ function portsOf(node: number, first: number | undefined): Ports {
 
 /** A node in a process of its own, which outlives this one: other commands find it by its files. */
 class LocalNode {
-  readonly id: number
+  readonly name: string
   readonly directory: string
   readonly config: string
+  readonly #plan: NodePlan
   readonly #log: string
   readonly #pidFile: string
 
-  constructor(id: number, parent: string) {
-    this.id = id
-    this.directory = `${parent}/node${id}`
+  constructor(plan: NodePlan, parent: string) {
+    this.#plan = plan
+    this.name = plan.name
+    this.directory = `${parent}/${plan.directory}`
     this.config = `${this.directory}/robustmq.toml`
     this.#log = `${this.directory}/log`
     this.#pidFile = `${this.directory}/pid`
@@ -75,14 +117,16 @@ class LocalNode {
     return existsSync(file) ? relative('', file) : undefined
   }
 
-  configure(secretFile: string, first: number | undefined): void {
-    const { mqtt, http, grpc, ws, tls, wss } = portsOf(this.id, first)
-    const addresses = NODES.map((node) => `${node} = "127.0.0.1:${portsOf(node, first).grpc}"`)
+  configure({ nodes }: Layout, secretFile: string, first: number | undefined): void {
+    const { mqtt, http, grpc, ws, tls, wss } = portsOf(nodes.indexOf(this.#plan), first)
+    const addresses = nodes.flatMap(({ id }, index) => (id === undefined ? [] : [`${id} = "127.0.0.1:${portsOf(index, first).grpc}"`]))
+    const { id, role } = this.#plan
+    const identity = [...(id === undefined ? [] : [`node_id = ${id}`]), ...(role === undefined ? [] : [`roles = ["${role}"]`])]
     mkdirSync(this.directory, { recursive: true })
     writeFileSync(
       this.config,
       `# Written by npm run cluster at each start.
-node_id = ${this.id}
+${identity.join('\n')}
 data_path = ${JSON.stringify(`${this.directory}/data`)}
 grpc_port = ${grpc}
 http_port = ${http}
@@ -146,10 +190,10 @@ async function start(nodes: readonly LocalNode[], isInterrupted = () => false): 
     for (const node of waiting) {
       const { addresses } = node
       if (addresses !== undefined) {
-        say(`node ${node.id} is ready: ${addresses}`)
+        say(`node ${node.name} is ready: ${addresses}`)
         waiting.delete(node)
       } else if (node.pid === undefined) {
-        say(`node ${node.id} did not start: ${node.lastWords}\nAll that it said is in ${node.shownLog}`)
+        say(`node ${node.name} did not start: ${node.lastWords}\nAll that it said is in ${node.shownLog}`)
         return false
       }
     }
@@ -176,10 +220,10 @@ async function watch(nodes: readonly LocalNode[], isInterrupted: () => boolean):
       const isReady = node.pid !== undefined && node.addresses !== undefined
       if (running.has(node) && node.pid === undefined) {
         running.delete(node)
-        say(`node ${node.id} has ended. Its last line: ${node.lastWords}\nnpm run cluster -- start ${node.id} starts it again`)
+        say(`node ${node.name} has ended. Its last line: ${node.lastWords}\nnpm run cluster -- start ${node.name} starts it again`)
       } else if (!running.has(node) && isReady) {
         running.add(node)
-        say(`node ${node.id} is back`)
+        say(`node ${node.name} is back`)
       }
     }
   }
@@ -189,7 +233,6 @@ async function run(nodes: readonly LocalNode[], isBackground: boolean): Promise<
   let isInterrupted = false
   // npm passes on what the terminal has sent already.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => (isInterrupted = true))
-  say('starting three nodes')
   const isReady = await start(nodes, () => isInterrupted)
   for (const { passwordFile } of nodes) if (passwordFile !== undefined) say(`the password of the operator admin is in ${passwordFile}`)
   if (isReady && isBackground) {
@@ -207,29 +250,59 @@ async function run(nodes: readonly LocalNode[], isBackground: boolean): Promise<
 function showStatus(nodes: readonly LocalNode[]): void {
   for (const node of nodes) {
     const { pid } = node
-    say(`node ${node.id} ${pid === undefined ? 'does not run' : `runs as process ${pid}: ${node.addresses ?? 'not ready yet'}`}`)
+    say(`node ${node.name} ${pid === undefined ? 'does not run' : `runs as process ${pid}: ${node.addresses ?? 'not ready yet'}`}`)
   }
   const [first] = nodes
   if (first !== undefined && nodes.some(({ pid }) => pid !== undefined))
     spawnSync(process.execPath, [EXECUTABLE, 'ctl', 'cluster', 'status', '--config', first.config], { stdio: 'inherit' })
 }
 
+const nodesOf = ({ nodes }: Layout, parent: string): readonly LocalNode[] => nodes.map((plan) => new LocalNode(plan, parent))
+
+const lastLayout = (parent: string): Layout =>
+  existsSync(`${parent}/layout`) && readFileSync(`${parent}/layout`, 'utf8') === SPLIT.name ? SPLIT : COMBINED
+
+/** Writes the files of a layout. Returns false, and changes nothing, while the other layout runs in the same directory. */
+async function prepare(layout: Layout, parent: string, first: number | undefined): Promise<boolean> {
+  const other = layout === SPLIT ? COMBINED : SPLIT
+  const others = nodesOf(other, parent)
+  if (others.some(({ pid }) => pid !== undefined)) {
+    say(`a cluster of ${other.description} is running in ${parent}. Stop it first: npm run cluster -- stop`)
+    return false
+  }
+  say(`starting ${layout.description}`)
+  if (others.some(({ config }) => existsSync(config))) say(`the cluster of ${other.description} is a separate one, and keeps its own data`)
+  const secretFile = `${parent}/${layout.secretFile}`
+  mkdirSync(parent, { recursive: true })
+  writeFileSync(`${parent}/layout`, layout.name)
+  await createSecretFile(secretFile)
+  for (const node of nodesOf(layout, parent)) node.configure(layout, secretFile, first)
+  return true
+}
+
 /** Returns whether it was done; undefined for a command line that is not understood. */
 async function main(words: readonly string[]): Promise<boolean | undefined> {
-  const options = { directory: { type: 'string' }, ports: { type: 'string' }, background: { type: 'boolean' } } as const
+  const options = {
+    directory: { type: 'string' },
+    ports: { type: 'string' },
+    background: { type: 'boolean' },
+    split: { type: 'boolean' },
+  } as const
   const { values, positionals } = parseArgs({ args: [...words], options, allowPositionals: true })
   const parent = resolve(values.directory ?? 'data/cluster')
-  const nodes = NODES.map((node) => new LocalNode(node, parent))
-  const [command, id] = positionals
-  const one = nodes.find((node) => String(node.id) === id)
+  const [command, name] = positionals
   if (command === undefined) {
+    const layout = values.split === true ? SPLIT : COMBINED
     const first = values.ports === undefined ? undefined : Number(values.ports)
-    if (first !== undefined && !(first > 0 && first < 65_500)) return undefined
-    mkdirSync(parent, { recursive: true })
-    await createSecretFile(`${parent}/secret`)
-    for (const node of nodes) node.configure(`${parent}/secret`, first)
-    return run(nodes, values.background === true)
+    if (first !== undefined && !(first > 0 && first + PORTS_PER_NODE * layout.nodes.length <= 65_536)) return undefined
+    return (await prepare(layout, parent, first)) && run(nodesOf(layout, parent), values.background === true)
   }
+  return control(nodesOf(lastLayout(parent), parent), command, name)
+}
+
+/** Runs a command on a cluster that was started before. Returns as `main` does. */
+async function control(nodes: readonly LocalNode[], command: string, name: string | undefined): Promise<boolean | undefined> {
+  const one = nodes.find((node) => node.name === name)
   if (command === 'stop') await stop(nodes)
   else if (command === 'help') process.stdout.write(USAGE)
   else if (command === 'status') showStatus(nodes)

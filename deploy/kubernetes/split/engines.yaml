@@ -1,0 +1,125 @@
+# Engines store the messages. A new pod joins by itself; drain and remove an engine before you scale down (docs/containers.md).
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: robustmq-engine
+  labels: &labels
+    app.kubernetes.io/name: robustmq
+    app.kubernetes.io/component: engine
+spec:
+  serviceName: robustmq-engine
+  replicas: 3
+  ordinals:
+    start: 1
+  # None is ready without a quorum.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: *labels
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      # A stopping node transfers its leaderships within 10 seconds.
+      terminationGracePeriodSeconds: 20
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      # On different machines, where there are as many.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+      containers:
+        - name: robustmq
+          image: robustmq
+          env:
+            - name: ROBUSTMQ_ROLES
+              value: engine
+            - name: ROBUSTMQ_META_ADDRS
+              value: 1=robustmq-meta-1.robustmq-meta:1228,2=robustmq-meta-2.robustmq-meta:1228,3=robustmq-meta-3.robustmq-meta:1228
+            - name: ROBUSTMQ_CLUSTER__SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: robustmq
+                  key: cluster-secret
+          ports:
+            - name: nodes
+              containerPort: 1228
+            - name: http
+              containerPort: 58080
+          # Opening much data takes a while.
+          startupProbe:
+            httpGet:
+              path: /health/live
+              port: http
+            periodSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet:
+              path: /health/live
+              port: http
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet:
+              path: /health/ready
+              port: http
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources:
+            requests:
+              cpu: 500m
+              memory: 2Gi
+            limits:
+              memory: 2Gi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            - name: config
+              mountPath: /app/config.toml
+              subPath: config.toml
+              readOnly: true
+      volumes:
+        - name: config
+          secret:
+            secretName: robustmq
+            items:
+              - key: config.toml
+                path: config.toml
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: 20Gi
+---
+# Two of three replicas are a quorum: evict one pod at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: robustmq-engine
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: robustmq
+      app.kubernetes.io/component: engine

@@ -1,0 +1,13 @@
+# Three meta nodes, three engines and two brokers, for Kubernetes 1.28 or later. See docs/containers.md, then: kubectl apply -k deploy/kubernetes/split
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - meta.yaml
+  - engines.yaml
+  - brokers.yaml
+  - services.yaml
+# Where your registry has the image that the Dockerfile makes.
+images:
+  - name: robustmq
+    newName: robustmq
+    newTag: 0.1.0

@@ -1,0 +1,60 @@
+# For clients: any broker that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: robustmq
+  labels:
+    app.kubernetes.io/name: robustmq
+spec:
+  selector:
+    app.kubernetes.io/name: robustmq
+    app.kubernetes.io/component: broker
+  ports:
+    - name: mqtt
+      port: 1883
+      targetPort: mqtt
+    - name: ws
+      port: 8083
+      targetPort: ws
+---
+# Gives the meta nodes their DNS names, before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: robustmq-meta
+  labels:
+    app.kubernetes.io/name: robustmq
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: robustmq
+    app.kubernetes.io/component: meta
+  ports:
+    - name: nodes
+      port: 1228
+      targetPort: nodes
+    - name: http
+      port: 58080
+      targetPort: http
+---
+# The governing Service of the engines. Other nodes reach them by pod IP.
+apiVersion: v1
+kind: Service
+metadata:
+  name: robustmq-engine
+  labels:
+    app.kubernetes.io/name: robustmq
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: robustmq
+    app.kubernetes.io/component: engine
+  ports:
+    - name: nodes
+      port: 1228
+      targetPort: nodes
+    - name: http
+      port: 58080
+      targetPort: http
