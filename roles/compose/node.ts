@@ -53,6 +53,7 @@ export function composeNode(
   const segments = new FileLogStore(ports.disk, ports.clock, segmentOptions)
   const keepsRecords = config.roles.includes('engine')
   const reserve = cluster !== undefined && keepsRecords ? new DiskReserve(given.disk, given.clock, config.limits.diskFreeMin) : undefined
+  const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const host = new RaftHost(
     ports,
     { durable: wal, ephemeral: new MemoryLogStore(), ...(keepsRecords && { retained: segments }) },
@@ -61,6 +62,7 @@ export function composeNode(
       walBytesMax: config.engine.walBytes,
       ...(hasLogs(config.roles) && { lateGroupsFrom: GROUP.log }),
       ...(reserve && { room: { firstGroup: GROUP.log, isBulk: isBatch, takes: (bytes) => reserve.takesCopies(bytes) } }),
+      alarms,
       tickMs: heartbeatInterval,
       timing: { heartbeatTicks: 1, electionTicks: Math.ceil(electionTimeout / heartbeatInterval) },
       ...cluster?.bounds?.host,
@@ -68,7 +70,6 @@ export function composeNode(
     cluster?.transport,
   )
   copies?.serve(host)
-  const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const stores = { segments, copies, reserve, archives, cacheDisk: given.disk, random: given.random }
   if (cluster !== undefined)
     return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, cluster)]

@@ -20,6 +20,7 @@ export const ALARM_KINDS = Object.freeze({
   open_files: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   event_loop: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   replicas: { severity: 'critical', raiseMs: 10_000, clearMs: 3_000 },
+  divergence: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   clock: { severity: 'warning', raiseMs: 0, clearMs: 0 },
 } as const satisfies Readonly<Record<string, AlarmKind>>)
 

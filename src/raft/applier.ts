@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { CommittedPage } from './core/log.ts'
 import type { Entry, GroupId, LogIndex } from './core/message.ts'
 import type { ReadLog } from './log-store.ts'
-import type { StateMachine } from './state-machine.ts'
+import { CONFLICTING_ENTRY, type StateMachine } from './state-machine.ts'
 
 export interface ApplierOptions {
   readonly id: GroupId
@@ -16,6 +16,8 @@ export interface ApplierOptions {
   readonly next: () => CommittedPage | undefined
   readonly appliedIndex: () => LogIndex
   readonly applied: (entries: readonly Entry[], replies: readonly unknown[]) => void
+  /** The state machine has refused an entry. `next` must give nothing from now on. */
+  readonly conflicted: () => void
   /** Called when a call of the state machine that took longer than its turn has been followed by all that could be. */
   readonly settled: () => void
   readonly crash: (reason: Error) => void
@@ -119,6 +121,12 @@ export class Applier {
   }
 
   #applied(entries: readonly Entry[], replies: readonly unknown[]): void {
+    if (replies.at(-1) === CONFLICTING_ENTRY) {
+      this.#state = 'idle'
+      if (replies.length > 1) this.#options.applied(entries.slice(0, replies.length - 1), replies.slice(0, -1))
+      this.#options.conflicted()
+      return
+    }
     assert(replies.length === entries.length, 'a state machine gives one reply for each entry')
     this.#state = 'idle'
     this.#options.applied(entries, replies)

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a host is given, and what holds where it is told nothing.
+import type { Alarms } from '#base/alarms'
 import { REFUSING_BYTES } from '#base/pace/write-budget'
 import type { Ports } from '#base/port/ports'
-import type { GroupId, NodeId } from './core/message.ts'
+import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
 import type { LogStore } from './log-store.ts'
 import type { FollowerRoom } from './peer/intake.ts'
@@ -46,6 +47,13 @@ export interface RaftHostOptions extends Partial<RaftHostLimits> {
   readonly lateGroupsFrom?: GroupId
   /** Bounds what leaders on other nodes may put on the disk. */
   readonly room?: FollowerRoom
+  /**
+   * For a node that rejoins with an empty disk: the commit index of each group after its removal. These groups begin empty instead of being bootstrapped, and the
+   * node neither campaigns nor votes in them before it has reached that index.
+   */
+  readonly rejoinIndexes?: ReadonlyMap<GroupId, LogIndex>
+  /** Told when the history of a peer conflicts with that of this node. */
+  readonly alarms?: Pick<Alarms, 'tell'>
 }
 
 export interface CreateGroupOptions {

@@ -31,6 +31,7 @@ import { type AddedGroup, type AddGroupOptions, type GroupMembers, LateGroups } 
 import type { GroupWrite, LogDamage, LogScrub, LogStore, Pace, RecoveredGroup } from './log-store.ts'
 import { isLoss, recordLoss } from './member/amnesia.ts'
 import { PeerHub } from './peer/peer-hub.ts'
+import { RejectionReport } from './peer/rejection-report.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { beginLogAt, bootstrapWrite, checkFits, newGroup, newReplicatedGroup } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
@@ -55,7 +56,9 @@ export class RaftHost implements Component {
   readonly homes: GroupHomes
   readonly #late: LateGroups
   readonly #lateGroupsFrom: GroupId
+  readonly #rejoinIndexes: ReadonlyMap<GroupId, LogIndex>
   readonly #refused: Counter
+  readonly #rejections: RejectionReport
   /** Of the groups that have others than this node. */
   readonly #initialMembers = new Map<GroupId, GroupMembers>()
   readonly #unawaited = new Set<GroupId>()
@@ -77,6 +80,7 @@ export class RaftHost implements Component {
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
     this.#lateGroupsFrom = options.lateGroupsFrom ?? Number.POSITIVE_INFINITY
+    this.#rejoinIndexes = options.rejoinIndexes ?? new Map()
     const lanes = [this.#lane('durable', stores.durable, this.#limits.walBytesMax)]
     if (stores.retained !== undefined) lanes.push(this.#lane('retained', stores.retained, Number.POSITIVE_INFINITY))
     if (stores.ephemeral !== undefined) lanes.push(this.#lane('ephemeral', stores.ephemeral, this.#limits.memoryLogBytesMax))
@@ -85,6 +89,7 @@ export class RaftHost implements Component {
     this.#late = new LateGroups(lanes, {
       node: this.#nodeId,
       isRunning: () => this.#phase === 'running',
+      newGroup: (id, members) => this.#newGroup(id, members),
       createLane: (store) => this.#lane(OWN_LANE, store, Number.POSITIVE_INFINITY),
       createDriver: (lane, id, machine, isShared) => this.#lateDriver(lane, id, machine, isShared),
       finishInstallation: (lane, recovered, machine) => this.#finishInstallation(lane, recovered, machine),
@@ -95,6 +100,7 @@ export class RaftHost implements Component {
         this.#unawaited.delete(id)
       },
     })
+    this.#rejections = new RejectionReport(this.#ports, options.alarms)
     this.#refused = ports.metrics.counter('robustmq_raft_proposals_refused_total', 'Proposals that were refused, for whatever reason.')
     ports.metrics.gauge('robustmq_raft_groups', 'Raft groups of this node.', () => this.#groups().length)
     registerLogGauges(ports.metrics, () => this.#lanes)
@@ -159,6 +165,7 @@ export class RaftHost implements Component {
       limits: this.#limits,
       timing,
       random: (min, max) => random.range(min, max),
+      rejoinIndex: hub && this.#rejoinIndexes.get(id),
       link: hub?.link(id, machine),
       waitingBytesMax: this.#limits.waitingBytesMax,
       applyBytesMax: this.#limits.applyBytesMax,
@@ -167,6 +174,7 @@ export class RaftHost implements Component {
       onLoaded: (bytes) => this.#ports.memory?.noteBulk?.(bytes),
       onLeader: (leader, term) => this.#tellLeader(id, leader, term),
       onForgetful: (member) => this.#tellForgetful(id, member),
+      onRejected: (peer, reason) => this.#rejections.add(id, peer, reason),
       crash: (reason) => this.#crash(reason),
     })
     this.homes.add(driver, home)
@@ -287,6 +295,8 @@ export class RaftHost implements Component {
   }
 
   unready(): string | undefined {
+    const { problem } = this.#rejections
+    if (problem !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return problem
     if (this.#phase !== 'running') return `raft is ${this.#phase}`
     const leaderless = this.#awaited().filter(({ id, leader }) => leader === NODE_NONE && !this.#late.isChanging(id))
     return leaderless.length === 0 ? undefined : `no leader is known for raft groups ${leaderless.map(({ id }) => id).join(', ')}`
@@ -320,7 +330,7 @@ export class RaftHost implements Component {
     const begun: GroupWrite[] = []
     for (const [id, group] of groups) {
       const known = lane.claim(id)
-      let recovered = known ?? this.#newGroup(id)
+      let recovered = known ?? this.#newGroup(id, this.#initialMembers.get(id))
       const start = installed.get(id)
       if (start !== undefined) {
         recovered = await beginLogAt(start, recovered, store)
@@ -355,9 +365,9 @@ export class RaftHost implements Component {
     return begun
   }
 
-  #newGroup(id: GroupId): RecoveredGroup {
-    const members = this.#initialMembers.get(id)
-    return members === undefined ? newGroup(id, this.#nodeId) : newReplicatedGroup(id, this.#nodeId, members.voters, members.learners)
+  #newGroup(id: GroupId, members: GroupMembers | undefined): RecoveredGroup {
+    if (members === undefined) return newGroup(id, this.#nodeId)
+    return newReplicatedGroup(id, this.#nodeId, this.#rejoinIndexes.has(id) ? [] : members.voters, members.learners)
   }
 
   /**
@@ -368,6 +378,7 @@ export class RaftHost implements Component {
     const groups = this.#groups()
     this.#tickCount++
     for (const group of groups) group.tick()
+    this.#rejections.tick(groups)
     if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#tellWaiting(groups)
     const again = (): void => this.#ports.clock.endOfTurn(() => this.#ticks !== undefined && this.#tick())
     this.#ticks = groups.some((group) => group.needsTicks) ? this.#ports.clock.after(this.#tickMs, again) : undefined

@@ -21,6 +21,11 @@ export interface LaneOptions {
   readonly crash: (reason: Error) => void
 }
 
+const TORN_TAIL =
+  'discarded an incomplete write at the end of a log file. This is normal after a crash, and nothing acknowledged is lost. ' +
+  'If the file was truncated instead, or the disk ignores fsync, the last acknowledged messages or metadata changes are lost on this node; ' +
+  'in a cluster, start all other nodes so that their copies are used'
+
 export class Lane {
   readonly name: string
   readonly store: LogStore
@@ -30,12 +35,14 @@ export class Lane {
   readonly groups = new Map<GroupId, GroupDriver>()
   /** Found in the store, and run by nobody. */
   readonly unclaimed = new Map<GroupId, RecoveredGroup>()
+  readonly #logger: Ports['logger']
   #isOpen = false
 
   constructor(store: LogStore, ports: Pick<Ports, 'clock' | 'metrics' | 'logger' | 'probe'>, options: LaneOptions) {
     const { name, bytesMax, writeBytesMax, aheadBytesMin, crash } = options
     this.name = name
     this.store = store
+    this.#logger = ports.logger
     this.reclaimer = new LogReclaimer(store, ports.logger, ports.probe, { bytesMax, group: (id) => this.groups.get(id), crash })
     const onWritten = (bytes: number): void => {
       this.reclaimer.onWritten(bytes)
@@ -46,7 +53,10 @@ export class Lane {
 
   /** Reads the store; all that it has is unclaimed. */
   async open(): Promise<void> {
-    for (const recovered of await this.store.open()) this.unclaimed.set(recovered.group, recovered)
+    const groups = await this.store.open()
+    const { tornTail } = this.store
+    if (tornTail !== undefined) this.#logger.log('warn', TORN_TAIL, { file: tornTail.path, offset: tornTail.offset, bytes: tornTail.bytes })
+    for (const recovered of groups) this.unclaimed.set(recovered.group, { ...recovered, hadTornTail: tornTail !== undefined })
     this.#isOpen = true
   }
 

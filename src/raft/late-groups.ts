@@ -9,7 +9,7 @@ import type { GroupDriver } from './group/driver.ts'
 import type { Lane } from './lane.ts'
 import type { LogStore, RecoveredGroup } from './log-store.ts'
 import type { RaftGroup } from './raft-group.ts'
-import { bootstrapWrite, checkFits, newGroup, newReplicatedGroup } from './restore.ts'
+import { bootstrapWrite, checkFits } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
 
 export interface AddGroupOptions {
@@ -42,6 +42,8 @@ export interface AddedGroup {
 export interface LateGroupsHost {
   readonly node: NodeId
   readonly isRunning: () => boolean
+  /** The initial state of a group that no log store knows. */
+  readonly newGroup: (id: GroupId, members: GroupMembers | undefined) => RecoveredGroup
   /** A lane that only one group uses. */
   readonly createLane: (store: LogStore) => Lane
   readonly createDriver: (lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean) => GroupDriver
@@ -136,7 +138,7 @@ export class LateGroups {
     if (this.#own.has(given)) await given.open()
     const lane = this.#own.has(given) ? given : await this.#host.findLog(group, given)
     const known = lane.unclaimed.get(id)
-    let recovered = known ?? (members === undefined ? newGroup(id, node) : newReplicatedGroup(id, node, members.voters, members.learners))
+    let recovered = known ?? this.#host.newGroup(id, members)
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
     const applied = await machine.open()
     checkFits(recovered, applied)

@@ -22,6 +22,16 @@ export interface RecoveredGroup {
   readonly lastIndex: LogIndex
   /** The entries of kind 'conf' in the log, in order: `start.conf` and these are the history of the membership. */
   readonly confEntries: readonly Entry[]
+  /** The store of the group had a torn tail. Set by the host. */
+  readonly hadTornTail?: boolean
+}
+
+/** The incomplete end of a log file that recovery has discarded. */
+export interface TornTail {
+  /** The full path, for the operator. */
+  readonly path: string
+  readonly offset: number
+  readonly bytes: number
 }
 
 export type StoredGroup = Pick<RecoveredGroup, 'hardState' | 'start' | 'lastIndex'>
@@ -37,6 +47,8 @@ export interface EntryPiece {
 export type ReadLog = Pick<LogStore, 'term' | 'read'>
 
 export interface LogStore {
+  /** What `open` has discarded, if anything. */
+  readonly tornTail?: TornTail | undefined
   /** Reads what is there, cutting a torn tail. Rejects with dataDamaged when stored bytes are not what was written: nothing is dropped silently. */
   open(): Promise<readonly RecoveredGroup[]>
   /** Writes a batch whole or not at all. One call at a time. With `sync`, resolves when it is durable. After a rejection the process must end (R48). */

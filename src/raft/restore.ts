@@ -85,5 +85,5 @@ export async function beginLogAt(
     term >= start.term ? { term, vote, commit: Math.max(commit, start.index) } : { term: start.term, vote: NODE_NONE, commit: start.index }
   await store.write([{ group: recovered.group, entries: [], hardState, start }], { sync: true })
   const confEntries = keeps ? recovered.confEntries.filter(({ index }) => index > start.index) : []
-  return { group: recovered.group, hardState, start, lastIndex: keeps ? recovered.lastIndex : start.index, confEntries }
+  return { ...recovered, hardState, start, lastIndex: keeps ? recovered.lastIndex : start.index, confEntries }
 }

@@ -2,6 +2,9 @@
 // What a group replicates. Applying is a pure function of (state, entry): no clock, no randomness, no cache (R52).
 import type { Entry, LogIndex, NodeId, Term } from './core/message.ts'
 
+/** The reply to an entry that was written for another state than this one, as happens when two histories share an index and a term. */
+export const CONFLICTING_ENTRY = Symbol('conflicting entry')
+
 export interface StateMachine {
   /** Entries from here on stay in the log, though the state covers them: the state refers to them. None when it is absent. Never goes back. */
   readonly neededFrom?: LogIndex
@@ -10,7 +13,8 @@ export interface StateMachine {
   /**
    * Applies committed entries, in order and without a gap. Of an entry that is not of kind 'normal' only the index matters. The
    * reply of each, aligned with `entries`, is what its proposer gets. A returned promise holds back the next call. State reaches the
-   * store in one write with the applied index (R8). An exception stops the process (R53).
+   * store in one write with the applied index (R8). An exception stops the process (R53). The replies may end early with
+   * CONFLICTING_ENTRY: that entry and those after it have changed nothing, and the replica is quarantined.
    */
   apply(entries: readonly Entry[]): readonly unknown[] | Promise<readonly unknown[]>
   /** Makes all applied state durable with a synced write; resolves with the index it covers. */

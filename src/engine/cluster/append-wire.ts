@@ -62,9 +62,9 @@ export function decodeRequest(frame: Buffer): AppendRequest {
   if (frame.length < REQUEST_HEADER_BYTES) throw damaged()
   return {
     log: frame.readUInt32BE(0),
-    boot: readUint64(frame, 4),
-    number: readUint64(frame, 12),
-    lowest: readUint64(frame, 20),
+    boot: readNumber(frame, 4),
+    number: readNumber(frame, 12),
+    lowest: readNumber(frame, 20),
     batch: batchIn(frame),
   }
 }
@@ -100,11 +100,17 @@ export function decodeAnswers(frame: Buffer): readonly AppendAnswer[] {
     if (outcome === undefined) throw damaged()
     answers.push({
       log: frame.readUInt32BE(at),
-      number: readUint64(frame, at + 4),
-      outcome: kind === APPENDED ? { kind: 'appended', basePosition: readUint64(frame, at + 13) } : outcome,
+      number: readNumber(frame, at + 4),
+      outcome: kind === APPENDED ? { kind: 'appended', basePosition: readNumber(frame, at + 13) } : outcome,
     })
   }
   return answers
+}
+
+function readNumber(frame: Buffer, at: number): number {
+  const value = readUint64(frame, at)
+  if (Number.isNaN(value)) throw damaged()
+  return value
 }
 
 const isSame = (one: NumberedOutcome, other: NumberedOutcome): boolean =>

@@ -115,5 +115,6 @@ export function decodeFences(bytes: Buffer): { readonly log: LogId; readonly fen
   if (bytes.length % FENCE_BYTES !== 4) throw new PlatformError(ERROR_CODES.dataDamaged, 'a request about fences is cut short')
   const fences: Fence[] = []
   for (let at = 4; at < bytes.length; at += FENCE_BYTES) fences.push({ node: bytes.readUInt32BE(at), boot: readUint64(bytes, at + 4) })
+  if (fences.some(({ boot }) => Number.isNaN(boot))) throw new PlatformError(ERROR_CODES.dataDamaged, 'a fence names an impossible boot')
   return { log: bytes.readUInt32BE(0), fences }
 }

@@ -67,6 +67,7 @@ export function decodeBatches(bytes: Buffer): { readonly batches: readonly Recor
   if (bytes.length < 4) throw damaged()
   const headEnd = 4 + bytes.readUInt32BE()
   const { value, sizes } = parse(bytes.subarray(4, headEnd)) as { readonly value?: unknown; readonly sizes: readonly number[] }
+  if (!Array.isArray(sizes) || !sizes.every(Number.isSafeInteger)) throw damaged()
   let end = headEnd
   const batches = sizes.map((size) => {
     end += size
@@ -75,12 +76,16 @@ export function decodeBatches(bytes: Buffer): { readonly batches: readonly Recor
   return { batches, value }
 }
 
+/** Every request, and the head of every answer, is a JSON object. */
 function parse(bytes: Buffer): unknown {
+  let parsed: unknown
   try {
-    return JSON.parse(bytes.toString())
+    parsed = JSON.parse(bytes.toString())
   } catch {
     throw damaged()
   }
+  if (typeof parsed !== 'object' || parsed === null) throw damaged()
+  return parsed
 }
 
 const damaged = (): PlatformError =>

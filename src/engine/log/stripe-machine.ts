@@ -12,7 +12,7 @@ import type { Ports } from '#base/port/ports'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { BATCH_HEADER_BYTES, RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { Entry, InstalledSnapshot, StateMachine, StateSnapshot } from '#raft'
+import { CONFLICTING_ENTRY, type Entry, type InstalledSnapshot, type StateMachine, type StateSnapshot } from '#raft'
 import type { AppendReserve } from './append/append.ts'
 import { batchBytesOf, entryNumberOf } from './append/append-number.ts'
 import { decodeControl, isBatch } from './append/control-record.ts'
@@ -248,7 +248,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   apply(entries: readonly Entry[]): readonly unknown[] | Promise<readonly unknown[]> {
     const replies = new Array<unknown>(entries.length)
-    for (let at = 0; at < entries.length; at++) replies[at] = this.#applyEntry(entries[at] as Entry)
+    for (let at = 0; at < entries.length; at++) {
+      replies[at] = this.#applyEntry(entries[at] as Entry)
+      if (replies[at] === CONFLICTING_ENTRY) return replies.slice(0, at + 1)
+    }
     const room = this.stored?.writer.room()
     return room === undefined ? replies : room.then(() => replies)
   }
@@ -352,16 +355,19 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   /** Returns the reply. */
   #applyEntry(entry: Entry): unknown {
     assert(entry.index > this.#appliedIndex, 'an entry is applied once')
+    const { kind, data } = entry
+    const batch = kind === 'normal' && isBatch(data) ? (this.#proposals.batchOf(data) ?? RecordBatch.parse(batchBytesOf(data))) : undefined
+    // A log in memory has no other replica whose history could differ.
+    if (batch?.term === entry.term && batch.basePosition !== this.#end && this.#tables !== undefined) return CONFLICTING_ENTRY
     this.#appliedIndex = entry.index
-    const reply = this.#applyContent(entry)
+    const reply = this.#applyContent(entry, batch)
     // While the tables are newer than the entries, a release finds other sequences than elsewhere.
     this.#chain.endEntry(entry.index, !this.writers.isEmpty && entry.index >= this.#tablesIndex)
     return reply
   }
 
-  #applyContent({ index, term, kind, data }: Entry): unknown {
-    if (kind === 'normal' && !isBatch(data)) return this.#applyControl(index, data)
-    const batch = kind === 'normal' ? (this.#proposals.batchOf(data) ?? RecordBatch.parse(batchBytesOf(data))) : undefined
+  #applyContent({ index, term, kind, data }: Entry, batch: RecordBatch | undefined): unknown {
+    if (kind === 'normal' && batch === undefined) return this.#applyControl(index, data)
     // Its positions are those of the term for which it was written: it waited until another began.
     const isVoid = batch !== undefined && batch.term !== term
     if (batch === undefined || isVoid) this.stored?.writer.advance(index)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a change of the membership is, its bytes in the log, and what it makes of a configuration (R32).
 
-import { assert, must } from '#base/assert'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { type ConfState, NODE_NONE, type NodeId } from './message.ts'
 
@@ -33,11 +32,13 @@ export function encodeConfChange(change: ConfChange): Buffer {
   return bytes
 }
 
-export function decodeConfChange(bytes: Buffer): ConfChange {
-  assert(bytes.length % OPERATION_BYTES === 0, 'a change of the membership is a list of operations')
+/** Undefined when the bytes are not a list of known operations. */
+export function decodeConfChange(bytes: Buffer): ConfChange | undefined {
+  if (bytes.length % OPERATION_BYTES !== 0) return undefined
   const change: ConfOperation[] = []
   for (let at = 0; at < bytes.length; at += OPERATION_BYTES) {
-    const kind = must(KINDS[bytes.readUInt8(at)], 'every operation on the membership is known')
+    const kind = KINDS[bytes.readUInt8(at)]
+    if (kind === undefined) return undefined
     change.push({ kind, node: readUint64(bytes, at + 1) })
   }
   return change

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a replica does with the entries, commit indexes and snapshots of the leader of its term (R19-R25, R41).
-import { assert } from '#base/assert'
 import { type Answer, acknowledgement } from './answer.ts'
 import type { RaftLog } from './log.ts'
-import { LogLost } from './log-lost.ts'
 import type { Membership } from './membership.ts'
 import {
   type AppendRequest,
   type AppendResponse,
   type HeartbeatRequest,
   type LogIndex,
-  type LogLostNotice,
   type NodeId,
   type SnapshotOffer,
   TERM_NONE,
@@ -44,17 +41,20 @@ export class Follower {
       answer(this.#refused(from, term, previousIndex, previousTerm, sequence))
       return
     }
-    assert(entries.length === 0 || entries[0]?.index === previousIndex + 1, 'entries follow on the one that they are said to follow')
     this.#accept(entries)
     const verified = previousIndex + entries.length
     log.commitTo(Math.min(commit, verified))
     answer(this.#accepted(from, term, verified, sequence))
   }
 
-  /** Throws LogLost when this replica has acknowledged to the leader what it does not hold (R25). */
-  onHeartbeatRequest({ from, term, commit, commitTerm, readRound }: HeartbeatRequest): void {
+  /** Whether the sender claims that this replica acknowledged a committed entry which it does not hold (R25). */
+  lacksCommit({ commit, commitTerm }: HeartbeatRequest): boolean {
+    return commit > this.#options.log.commit && !this.#holds(commit, commitTerm)
+  }
+
+  /** Only for a heartbeat of which `lacksCommit` is false. */
+  onHeartbeatRequest({ from, term, commit, readRound }: HeartbeatRequest): void {
     const { node, log, outbox } = this.#options
-    if (commit > log.commit && !this.#holds(commit, commitTerm)) throw new LogLost(commit, log.lastIndex)
     log.commitTo(commit)
     // Says only that this replica knows of no later leader, which needs nothing durable.
     outbox.send({ kind: 'heartbeatResponse', from: node, to: from, term, readRound })
@@ -68,12 +68,6 @@ export class Follower {
       membership.restore(start)
     } else if (log.term(start.index) === start.term) log.commitTo(start.index)
     answer(this.#accepted(from, term, log.commit, 0))
-  }
-
-  /** Throws LogLost, unless it was true of an earlier time: what is committed is the same everywhere. */
-  onLogLost({ index }: LogLostNotice): void {
-    const { log } = this.#options
-    if (log.commit < index) throw new LogLost(index, log.lastIndex)
   }
 
   /** Whether a snapshot has anything that this log does not have. */
@@ -93,7 +87,7 @@ export class Follower {
     const first = log.accept(entries)
     if (first === undefined) return
     membership.truncatedFrom(first)
-    for (const entry of entries) if (entry.kind === 'conf' && entry.index >= first) membership.appended(entry.index)
+    for (const entry of entries) if (entry.kind === 'conf' && entry.index >= first) membership.appended(entry)
   }
 
   #accepted(to: NodeId, term: Term, index: LogIndex, sequence: number): AppendResponse {

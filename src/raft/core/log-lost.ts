@@ -35,7 +35,7 @@ export class AcknowledgedMarks {
     if (index > this.indexOf(node)) this.#marks.set(node, { index, term })
   }
 
-  /** Members alone are remembered: a node that was removed never comes back under its id (R35). */
+  /** Members alone are remembered: a node that was removed may rejoin under its id with an empty disk. */
   keepOnly(members: readonly NodeId[]): void {
     for (const node of this.#marks.keys()) if (!members.includes(node)) this.#marks.delete(node)
   }

@@ -116,6 +116,10 @@ export class RaftLog {
     return must(this.term(this.#lastIndex), 'the term of the last entry is known')
   }
 
+  get commitTerm(): Term {
+    return must(this.term(this.#commit), 'the term of the commit index is known')
+  }
+
   /** Undefined outside of [start, last]. */
   term(index: LogIndex): Term | undefined {
     if (index === this.#start.index) return this.#start.term

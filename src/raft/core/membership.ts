@@ -16,14 +16,14 @@ export class Membership {
   #history: ConfSince[]
   #voters: VoterSets
   /** Changes in the log that are not applied, ascending. */
-  #unapplied: LogIndex[]
+  #unapplied: Entry[]
 
   /** `confEntries` are the changes in the log, those that are not applied included. */
   constructor(node: NodeId, start: LogStart, applied: LogIndex, confEntries: readonly Entry[]) {
     this.#node = node
     this.#history = [start]
     for (const entry of confEntries) if (entry.index > start.index && entry.index <= applied) this.#extend(entry)
-    this.#unapplied = confEntries.filter(({ index }) => index > applied).map(({ index }) => index)
+    this.#unapplied = confEntries.filter(({ index }) => index > applied)
     this.#voters = voterSetsOf(this.conf)
   }
 
@@ -57,23 +57,32 @@ export class Membership {
   /** Whether the log has a change, up to `index`, that is not in effect. */
   hasUnapplied(index: LogIndex): boolean {
     const first = this.#unapplied[0]
-    return first !== undefined && first <= index
+    return first !== undefined && first.index <= index
+  }
+
+  /** Whether every change among `entries` could be applied, if they replaced the log from their first index on. */
+  canAppend(entries: readonly Entry[]): boolean {
+    const from = entries[0]?.index ?? Number.POSITIVE_INFINITY
+    const changes = [...this.#unapplied.filter(({ index }) => index < from), ...entries.filter(({ kind }) => kind === 'conf')]
+    let conf: ConfState | undefined = this.conf
+    for (const change of changes) conf &&= confAfter(conf, change)
+    return conf !== undefined
   }
 
   /** A change was appended to the log. */
-  appended(index: LogIndex): void {
-    this.#unapplied.push(index)
+  appended(entry: Entry): void {
+    this.#unapplied.push(entry)
   }
 
   /** The log from `index` on was replaced. */
   truncatedFrom(index: LogIndex): void {
-    while ((this.#unapplied.at(-1) ?? 0) >= index) this.#unapplied.pop()
+    while ((this.#unapplied.at(-1)?.index ?? 0) >= index) this.#unapplied.pop()
   }
 
   /** Puts a committed change into effect. One that a snapshot has overtaken already is. */
   apply(entry: Entry): void {
     if (entry.index <= this.#last().index) return
-    assert(this.#unapplied.shift() === entry.index, 'changes of the membership are applied in order, none twice and none left out')
+    assert(this.#unapplied.shift()?.index === entry.index, 'changes of the membership are applied in order, none twice and none left out')
     this.#extend(entry)
     this.#voters = voterSetsOf(this.conf)
   }
@@ -103,8 +112,14 @@ export class Membership {
     return must(this.#history.at(-1), 'there is always a configuration')
   }
 
-  #extend({ index, data }: Entry): void {
-    const conf = must(changedConf(this.conf, decodeConfChange(data)), 'a change that was committed can be made')
-    this.#history.push({ index, conf })
+  #extend(entry: Entry): void {
+    const conf = must(confAfter(this.conf, entry), 'a change that was committed can be made')
+    this.#history.push({ index: entry.index, conf })
   }
+}
+
+/** Undefined when the entry cannot be decoded, or its change cannot be made. */
+function confAfter(conf: ConfState, { data }: Entry): ConfState | undefined {
+  const change = decodeConfChange(data)
+  return change && changedConf(conf, change)
 }

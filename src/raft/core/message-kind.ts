@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a message of another term than the receiver's means, by its kind.
 import { assertNever } from '#base/assert'
-import type { Message } from './message.ts'
+import type { AppendRequest, HeartbeatRequest, Message, SnapshotOffer, TimeoutNow } from './message.ts'
+
+export type LeaderMessage = AppendRequest | HeartbeatRequest | SnapshotOffer | TimeoutNow
 
 /** Whether only the leader of a term says so. */
-export function isFromLeader({ kind }: Message): boolean {
-  switch (kind) {
+export function isFromLeader(message: Message): message is LeaderMessage {
+  switch (message.kind) {
     case 'appendRequest':
     case 'heartbeatRequest':
     case 'snapshotOffer':
@@ -20,7 +22,7 @@ export function isFromLeader({ kind }: Message): boolean {
     case 'logLost':
       return false
     default:
-      return assertNever(kind)
+      return assertNever(message)
   }
 }
 

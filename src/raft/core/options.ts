@@ -43,6 +43,13 @@ export interface RaftCoreOptions {
   readonly timing: RaftTiming
   /** A whole number from `min` to `max`, both included (R2). */
   readonly random: (min: number, max: number) => number
+  /**
+   * For a node that was removed and added again with an empty disk: the commit index after its removal. Below that index it replays configurations in which its
+   * predecessor was a voter, so it neither campaigns nor votes.
+   */
+  readonly rejoinIndex?: LogIndex | undefined
+  /** Recovery discarded an incomplete end of the log, which may have held acknowledged entries. */
+  readonly hadTornTail?: boolean
   /** Whether the replica of a node needs only what is new: it is sent a snapshot rather than old entries. */
   readonly skipsAhead?: (node: NodeId) => boolean
 }

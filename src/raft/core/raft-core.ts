@@ -4,12 +4,13 @@
 import { assert, assertNever } from '#base/assert'
 import { acknowledgement } from './answer.ts'
 import { BOOTSTRAP_TERM, bootstrapChanges } from './bootstrap.ts'
-import { type ConfChange, encodeConfChange } from './conf-change.ts'
+import { type ConfChange, encodeConfChange, membersOf } from './conf-change.ts'
 import { Follower } from './follower.ts'
 import { Leadership } from './leader/leadership.ts'
 import type { ReadResult } from './leader/read-index.ts'
 import { Replication } from './leader/replication.ts'
 import { type CommittedPage, entryCostBytes, RaftLog } from './log.ts'
+import { LogLost } from './log-lost.ts'
 import { Membership } from './membership.ts'
 import {
   type ConfState,
@@ -20,14 +21,17 @@ import {
   type Message,
   NODE_NONE,
   type NodeId,
+  type SnapshotOffer,
   type Term,
 } from './message.ts'
 import { isFromLeader, raisesTerm } from './message-kind.ts'
 import type { ProposeOutcome, RaftCoreOptions, RaftLimits, RaftTiming, ReadOutcome } from './options.ts'
 import { Outbox, type Output } from './outbox.ts'
 import { Persisted, type Ready } from './ready.ts'
+import { MessageValidator, type Rejection } from './validation.ts'
 import { Candidacy } from './vote/candidacy.ts'
 import { Election, type Role } from './vote/election.ts'
+import { VoteGuard } from './vote/vote-guard.ts'
 
 export type { ProposeOutcome, RaftCoreOptions, RaftLimits, RaftTiming, ReadOutcome, RefusedReason } from './options.ts'
 export type { EntryLoad, Output } from './outbox.ts'
@@ -55,12 +59,17 @@ export class RaftCore {
   readonly #follower: Follower
   readonly #replication: Replication
   readonly #leadership: Leadership
+  readonly #validator: MessageValidator
+  readonly #guard: VoteGuard
   readonly #outbox = new Outbox()
   readonly #persisted: Persisted
   /** Given out and not yet durable. One at a time, so that writes become durable in the order of the log. */
   #inFlight: Ready | undefined
   /** The last index that `entriesAhead` has given. */
   #aheadIndex: LogIndex = 0
+  /** This process has held everything that a leader had committed, so its disk was not missing acknowledged entries, or they were replicated again. */
+  #hasCaughtUp = false
+  #isQuarantined = false
 
   constructor(options: RaftCoreOptions) {
     const { node, hardState, start, lastIndex, applied, confEntries, stable, limits, timing, random, skipsAhead = () => false } = options
@@ -85,7 +94,11 @@ export class RaftCore {
     this.#membership = membership
     this.#election = election
     this.#replication = replication
-    this.#candidacy = new Candidacy({ node, log, election, membership, outbox, answer })
+    this.#validator = new MessageValidator(log, membership, election)
+    this.#guard = new VoteGuard(timing.electionTicks)
+    if (options.hadTornTail === true) this.#guard.arm()
+    const { rejoinIndex = INDEX_NONE } = options
+    this.#candidacy = new Candidacy({ node, log, election, guard: this.#guard, membership, outbox, answer, rejoinIndex })
     this.#follower = new Follower({ node, log, membership, outbox, answer })
     this.#leadership = new Leadership({ node, log, election, membership, replication, outbox, timing })
     this.#persisted = new Persisted(hardState, start)
@@ -156,8 +169,21 @@ export class RaftCore {
     return !this.#membership.isAlone || this.role === 'follower' || this.role === 'preCandidate'
   }
 
+  /** Whether this replica follows nobody because its history conflicts with that of a leader. */
+  get isDiverged(): boolean {
+    return this.#isQuarantined || (this.#validator.hasConflict && this.leader === NODE_NONE)
+  }
+
+  /** Takes the replica out of its group until the process restarts, because its state conflicts with the leader's. It keeps its log and applies nothing more. */
+  quarantine(): void {
+    this.#isQuarantined = true
+    if (this.role === 'leader') this.#resign()
+    else this.#election.stepDown()
+  }
+
   /** Time has passed. */
   tick(): void {
+    if (this.#isQuarantined) return
     this.#keepTrailing()
     if (this.role !== 'leader') this.#candidacy.tick()
     else if (!this.#leadership.tick()) this.#resign()
@@ -165,15 +191,49 @@ export class RaftCore {
 
   /** Stands for election, without asking first whether it would win. Without effect on a leader, on a candidate, and on who may not lead. */
   campaign(): void {
-    this.#candidacy.campaign(false)
+    if (!this.#isQuarantined) this.#candidacy.campaign(false)
   }
 
-  /** Throws LogLost when the message shows that this replica does not hold what it had acknowledged: it must be ended (R25, R46). */
-  step(message: Message): void {
-    if (message.kind === 'logLost') {
-      this.#follower.onLogLost(message)
-      return
-    }
+  /**
+   * Returns why the message was rejected, if it was: term, vote, log and commit index are then unchanged. Throws LogLost when the message shows that this replica
+   * started without entries that it had acknowledged: it must be ended (R25, R46).
+   */
+  step(message: Message): Rejection | undefined {
+    if (this.#isQuarantined) return isFromLeader(message) ? 'conflictingState' : undefined
+    const rejection = this.#validator.validate(message) ?? this.#checkAcknowledged(message)
+    if (rejection === 'conflictingLeader' && this.leader === message.from) this.#election.stepDown()
+    if (rejection === undefined && message.kind !== 'logLost') this.#dispatch(message)
+    return rejection
+  }
+
+  /** Compares what a message claims to be acknowledged with this log. */
+  #checkAcknowledged(message: Message): Rejection | undefined {
+    // A notice about entries that are committed here was true of an earlier time.
+    if (message.kind === 'logLost') return message.index > this.commit ? this.#onLossClaimed(message.index) : undefined
+    if (message.term < this.term) return undefined
+    if (message.kind === 'heartbeatRequest' && this.#follower.lacksCommit(message)) return this.#onLossClaimed(message.commit)
+    if (message.kind !== 'appendResponse' || message.rejected || message.index <= this.lastIndex) return undefined
+    if (this.role !== 'leader' || message.term !== this.term) return undefined
+    this.#replication.excludeConflicting(message.from)
+    return 'conflictingFollower'
+  }
+
+  /** Entries are lost only while a process is down. One that has caught up since stays up, and is merely careful with its vote (D-061). */
+  #onLossClaimed(acknowledged: LogIndex): Rejection {
+    if (!this.#hasCaughtUp) throw new LogLost(acknowledged, this.lastIndex)
+    this.#guard.arm()
+    return 'unfoundedLoss'
+  }
+
+  /** A leader's commit index covers all earlier terms once it has reached an entry of the leader's own term. */
+  #noteLeaderCommit(commit: LogIndex): void {
+    if (this.#hasCaughtUp && !this.#guard.isArmed) return
+    if (commit > this.commit || this.#log.term(commit) !== this.term) return
+    this.#hasCaughtUp = true
+    this.#guard.disarm()
+  }
+
+  #dispatch(message: Exclude<Message, { kind: 'logLost' }>): void {
     if (this.#isForgetful(message) || this.#disturbs(message)) return
     if (message.term > this.term) {
       if (raisesTerm(message)) this.#follow(message.term)
@@ -197,17 +257,21 @@ export class RaftCore {
       case 'appendRequest':
         this.#election.acceptLeader(message.from)
         this.#follower.onAppendRequest(message)
+        this.#noteLeaderCommit(message.commit)
         return
       case 'heartbeatRequest':
         this.#election.acceptLeader(message.from)
         this.#follower.onHeartbeatRequest(message)
+        this.#noteLeaderCommit(message.commit)
         return
       case 'snapshotOffer':
         this.#election.acceptLeader(message.from)
         this.#follower.onSnapshotOffer(message)
         return
       case 'appendResponse':
-        if (this.role === 'leader') this.#leadership.onAppendResponse(message)
+        if (this.role !== 'leader') return
+        this.#leadership.onAppendResponse(message)
+        this.#noteLeaderCommit(this.commit)
         return
       case 'heartbeatResponse':
         if (this.role === 'leader') this.#leadership.onHeartbeatResponse(message.from, message.readRound)
@@ -241,7 +305,7 @@ export class RaftCore {
   }
 
   get canBootstrap(): boolean {
-    return this.term <= BOOTSTRAP_TERM && this.applied === this.commit
+    return this.term <= BOOTSTRAP_TERM && this.applied === this.commit && !this.#candidacy.isRejoining
   }
 
   /** See `RaftGroup.bootstrap`. */
@@ -250,13 +314,14 @@ export class RaftCore {
     if (this.term < BOOTSTRAP_TERM) this.#follow(BOOTSTRAP_TERM)
     // Uncommitted entries are those of an earlier call whose commit index a crash has lost.
     const changes = this.lastIndex > this.commit ? [] : bootstrapChanges(this.conf, voters)
-    for (const change of changes) this.#membership.appended(this.#log.append(BOOTSTRAP_TERM, 'conf', encodeConfChange(change)).index)
+    for (const change of changes) this.#membership.appended(this.#log.append(BOOTSTRAP_TERM, 'conf', encodeConfChange(change)))
     this.#log.commitTo(this.lastIndex)
   }
 
   /** To be called for each committed entry of kind 'conf', in order, before `appliedTo` of it. Returns the configuration from now on. */
   applyConf(entry: Entry): ConfState {
     this.#membership.apply(entry)
+    this.#replication.keepMarksOf(membersOf(this.conf))
     this.#persisted.changedMembership(entry.index)
     if (this.role === 'leader' && !this.#leadership.membersChanged()) this.#resign()
     return this.conf
@@ -311,9 +376,10 @@ export class RaftCore {
     this.#replication.snapshotDone(node, index)
   }
 
-  /** Whether a snapshot of that end is worth receiving. */
-  wouldInstall(index: LogIndex, term: Term): boolean {
-    return this.#follower.wouldInstall(index, term)
+  /** Whether the offered snapshot is worth receiving. */
+  wouldInstall(offer: SnapshotOffer): boolean {
+    if (this.#isQuarantined || this.#validator.validate(offer) !== undefined) return false
+    return this.#follower.wouldInstall(offer.start.index, offer.start.term)
   }
 
   /** Replicas that have lost log which they had acknowledged to this leader: they are told, and not counted any more (R46). Each is named once. */
@@ -383,7 +449,11 @@ export class RaftCore {
     const ready = this.#inFlight
     assert(ready !== undefined, 'only a ready that was given out is advanced')
     this.#inFlight = undefined
-    if (ready.snapshot !== undefined) this.#log.installed(ready.snapshot)
+    if (ready.snapshot !== undefined) {
+      this.#log.installed(ready.snapshot)
+      // The snapshot may span the removal and the return of any member.
+      this.#replication.keepMarksOf([])
+    }
     // In a later term the entry at that index may have been replaced and come back. Every ready tells the end of the log, so
     // that the first one of the later term makes up for what is dropped here (R7).
     if (ready.term === this.term) this.#log.stableTo(ready.lastIndex, ready.lastTerm)
@@ -394,7 +464,7 @@ export class RaftCore {
 
   /** The entries to apply next, of about `bytesMax` at most; the same ones until `appliedTo` is told. */
   nextCommitted(bytesMax: number): CommittedPage | undefined {
-    return this.#log.nextCommitted(bytesMax)
+    return this.#isQuarantined ? undefined : this.#log.nextCommitted(bytesMax)
   }
 
   appliedTo(index: LogIndex): void {

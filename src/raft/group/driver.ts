@@ -8,6 +8,7 @@ import {
   type Entry,
   type GroupId,
   type LogIndex,
+  type Message,
   NODE_NONE,
   type NodeId,
   type SnapshotOffer,
@@ -67,6 +68,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
       next: () => this.#restored().nextCommitted(options.applyBytesMax),
       appliedIndex: () => this.applied,
       applied: (entries, replies) => this.#applied(entries, replies),
+      conflicted: () => this.#quarantine(this.#restored()),
       settled: () => this.#conditions.look(),
       crash,
     })
@@ -110,6 +112,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   get isRestored(): boolean {
     return this.#core !== undefined
+  }
+
+  /** Whether this replica follows nobody because its history conflicts with that of a leader. */
+  get isDiverged(): boolean {
+    return this.#core?.isDiverged ?? false
   }
 
   /** A voter that is alone needs none, but it may be given company at any time. */
@@ -158,11 +165,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   /** Takes up where the log store and the state machine stand. What is committed above the state machine is applied from the log. */
   restore(recovered: RecoveredGroup, applied: LogIndex): void {
     assert(this.#core === undefined, 'a group is restored once')
-    const { hardState, start, lastIndex, confEntries } = recovered
-    const { id, node, limits, timing, random } = this.#options
+    const { hardState, start, lastIndex, confEntries, hadTornTail = false } = recovered
+    const { id, node, limits, timing, random, rejoinIndex } = this.#options
     const stable = { term: (index: LogIndex): Term | undefined => this.#store.term(id, index) }
     const skipsAhead = (other: NodeId): boolean => this.#machine.skipsAhead?.(other) === true
-    this.#core = new RaftCore({ node, hardState, start, lastIndex, applied, confEntries, stable, limits, timing, random, skipsAhead })
+    const stored = { hardState, start, lastIndex, confEntries, hadTornTail }
+    this.#core = new RaftCore({ ...stored, node, applied, stable, limits, timing, random, skipsAhead, rejoinIndex })
     this.#durableStart = start.index
     this.applyCommitted()
   }
@@ -184,13 +192,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     const core = this.#core
     const peers = this.#peers
     if (core === undefined || peers === undefined || this.#applier.isHalted) return
-    if (message.kind === 'consensus') {
-      if (!stepOrEnd(core, message.message, this.#options)) return
-      this.#touch(core)
-      this.applyCommitted()
-      return
+    if (message.kind === 'consensus') this.#onConsensus(core, message.message)
+    else if (message.kind !== 'stateHash') this.#orCrash(() => peers.onMessage(from, message, core.applied, this.#requests))
+    else if (from === core.leader) {
+      peers.hashes.expect(message.index, message.hash, core.term)
+      if (peers.hashes.differs(core)) this.#quarantine(core)
     }
-    this.#orCrash(() => peers.onMessage(from, message, core.applied, this.#requests))
   }
 
   unreachable(node: NodeId): void {
@@ -339,19 +346,36 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#touch(core)
   }
 
-  wouldInstall({ start }: SnapshotOffer): boolean {
-    return this.#restored().wouldInstall(start.index, start.term)
+  wouldInstall(offer: SnapshotOffer): boolean {
+    return this.#restored().wouldInstall(offer)
   }
 
   async offered(offer: SnapshotOffer): Promise<void> {
     const core = this.#restored()
-    this.#orCrash(() => core.step(offer))
+    this.#orCrash(() => stepOrEnd(core, offer, this.#options))
     this.#touch(core)
     await this.#conditions.until(() => !core.isInstalling && this.#installation?.isBusy !== true)
   }
 
   #restored(): RaftCore {
     return must(this.#core, 'a group is driven only after it was restored')
+  }
+
+  #onConsensus(core: RaftCore, message: Message): void {
+    // An offer is valid only at the head of a snapshot stream: here there would be nothing to install.
+    if (message.kind === 'snapshotOffer') this.#options.onRejected(message.from, 'malformed')
+    else if (stepOrEnd(core, message, this.#options)) {
+      this.#touch(core)
+      this.applyCommitted()
+    }
+  }
+
+  /** The state conflicts with the leader's. Either may be the wrong one, so this replica keeps its data and leaves the decision to the operator. */
+  #quarantine(core: RaftCore): void {
+    assert(this.#peers !== undefined, 'every entry of a group without peers continues its state')
+    this.#options.onRejected(core.leader, 'conflictingState')
+    core.quarantine()
+    this.#touch(core)
   }
 
   /** After anything that the core was told: sees to what has come of it. */
@@ -394,7 +418,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#announce(core)
     this.#requests.settleReads(core)
     const peers = this.#peers
-    if (peers !== undefined) this.#orCrash(() => peers.applied(core.applied))
+    if (peers?.hashes.differs(core) === true) this.#quarantine(core)
     if (peers !== undefined || this.#requests.hasWaiting) this.#touch(core)
   }
 

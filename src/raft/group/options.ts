@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a group is given by its host.
-import type { GroupId, NodeId, Term } from '../core/message.ts'
+import type { GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
 import type { RaftLimits, RaftTiming } from '../core/raft-core.ts'
+import type { Rejection } from '../core/validation.ts'
 import type { PeerLink } from '../peer/group-peers.ts'
 import type { WritingGroup } from '../writing/write-pipeline.ts'
 
@@ -19,6 +20,8 @@ export interface GroupOptions {
   readonly waitingBytesMax: number
   /** Most bytes of one call of the state machine. */
   readonly applyBytesMax: number
+  /** See `RaftCoreOptions.rejoinIndex`. */
+  readonly rejoinIndex?: LogIndex | undefined
   /** Absent on a node that has no others. */
   readonly link: PeerLink | undefined
   /** The group has something to write. */
@@ -30,5 +33,7 @@ export interface GroupOptions {
   readonly onLeader: (leader: NodeId, term: Term) => void
   /** That replica has lost what it had acknowledged: it counts for nothing while this one leads (R46). */
   readonly onForgetful: (node: NodeId) => void
+  /** Input from a peer was rejected. `peer` is NODE_NONE for an entry whose sender is no longer known. */
+  readonly onRejected: (peer: NodeId, reason: Rejection) => void
   readonly crash: (reason: Error) => void
 }

@@ -9,6 +9,7 @@ import { replacementOf } from '#base/replacement'
 import { LogLost } from '../core/log-lost.ts'
 import type { GroupId, Message, NodeId } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
+import type { Rejection } from '../core/validation.ts'
 
 /** Its being there is what counts; what is in it is for the reader. */
 const FILE = 'lost-log'
@@ -16,14 +17,16 @@ const FILE = 'lost-log'
 interface Replica {
   readonly id: GroupId
   readonly node: NodeId
+  readonly onRejected: (peer: NodeId, reason: Rejection) => void
   /** Ends the process. */
   readonly crash: (reason: Error) => void
 }
 
-/** Steps the core, and ends the process when that shows that log is lost. Whether the replica goes on. */
-export function stepOrEnd(core: RaftCore, message: Message, { id, node, crash }: Replica): boolean {
+/** Steps the core and reports a rejected message. Ends the process when the message shows that this node has lost entries. Whether the replica goes on. */
+export function stepOrEnd(core: RaftCore, message: Message, { id, node, onRejected, crash }: Replica): boolean {
   try {
-    core.step(message)
+    const rejection = core.step(message)
+    if (rejection !== undefined) onRejected(message.from, rejection)
     return true
   } catch (error) {
     if (!(error instanceof LogLost)) throw error

@@ -64,9 +64,9 @@ const REPEATS_SPAN = 2 ** 24
 
 export class GroupPeers {
   readonly link: PeerLink
+  readonly hashes: StateHashes
   readonly #options: GroupPeersOptions
   readonly #forwarder: Forwarder
-  readonly #hashes: StateHashes
   /** The latest command that each node has handed over. */
   readonly #lastProposed = new Map<NodeId, RequestNumber>()
   /** The last acknowledgement that said anything new. */
@@ -77,7 +77,7 @@ export class GroupPeers {
     const { group, machine, link, proposals, answerTicks, requestsMax, random } = options
     this.link = link
     this.#options = options
-    this.#hashes = new StateHashes(group, machine)
+    this.hashes = new StateHashes(machine)
     const send = (to: NodeId, message: PeerMessage): void => link.send(to, message)
     this.#forwarder = new Forwarder({ group, proposals, send, answerTicks, requestsMax, firstRequest: random(1, FIRST_REQUEST_MAX) })
   }
@@ -124,8 +124,7 @@ export class GroupPeers {
     })
   }
 
-  /** Throws dataDamaged when a state hash differs. */
-  onMessage(from: NodeId, message: Exclude<PeerMessage, { kind: 'consensus' }>, applied: LogIndex, leading: Leading): void {
+  onMessage(from: NodeId, message: Exclude<PeerMessage, { kind: 'consensus' | 'stateHash' }>, applied: LogIndex, leading: Leading): void {
     const { group } = this.#options
     switch (message.kind) {
       case 'proposeRequest':
@@ -145,9 +144,6 @@ export class GroupPeers {
       }
       case 'readResponse':
         this.#forwarder.onReadResponse(from, message)
-        break
-      case 'stateHash':
-        this.#hashes.compare(message.index, message.hash, applied)
         break
     }
   }
@@ -173,14 +169,9 @@ export class GroupPeers {
     this.#forwarder.applied(entry, reply)
   }
 
-  /** To be told how far this replica is. Throws dataDamaged when a state hash differs. */
-  applied(applied: LogIndex): void {
-    this.#hashes.applied(applied)
-  }
-
   /** Tells the others what the state of this leader is worth. */
   tellHash(applied: LogIndex, others: readonly NodeId[]): void {
-    const next = this.#hashes.next(applied)
+    const next = this.hashes.next(applied)
     if (next === undefined) return
     for (const to of others) this.link.send(to, { kind: 'stateHash', group: this.#options.group, ...next })
   }

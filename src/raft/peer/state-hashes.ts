@@ -1,23 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether replicas that have applied the same entries hold the same state (R51). The leader tells what its state was worth at an index at which
 // everyone looks; a follower compares as soon as it has come that far.
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
-import type { GroupId, LogIndex } from '../core/message.ts'
+import type { LogIndex, Term } from '../core/message.ts'
+import type { RaftCore } from '../core/raft-core.ts'
 import type { StateMachine } from '../state-machine.ts'
 
 /** State machines remember their hashes at multiples of this index. */
 export const HASHED_EVERY = 64
 
 export class StateHashes {
-  readonly #group: GroupId
   readonly #machine: StateMachine
   #told: LogIndex = 0
   /** Told by the leader, of an index that is not applied here yet. The latest one is enough. */
-  #awaited: { readonly index: LogIndex; readonly hash: number } | undefined
+  #awaited: { readonly index: LogIndex; readonly hash: number; readonly term: Term } | undefined
 
-  constructor(group: GroupId, machine: StateMachine) {
-    this.#group = group
+  constructor(machine: StateMachine) {
     this.#machine = machine
   }
 
@@ -31,28 +28,17 @@ export class StateHashes {
     return { index, hash }
   }
 
-  /** Throws dataDamaged when the states differ. */
-  compare(index: LogIndex, hash: number, applied: LogIndex): void {
-    if (index > applied) {
-      this.#awaited = { index, hash }
-      return
-    }
-    const own = this.#machine.stateHash?.(index)
-    if (own !== undefined && own !== hash) throw this.#differs(index)
+  /** Records a hash from the leader of `term`. */
+  expect(index: LogIndex, hash: number, term: Term): void {
+    this.#awaited = { index, hash, term }
   }
 
-  /** Throws dataDamaged when what was awaited is applied now, and differs. */
-  applied(applied: LogIndex): void {
+  /** Whether the awaited index is applied now, with another hash. A hash counts only after an entry of its sender is applied: until then the logs are not known to match. */
+  differs(replica: Pick<RaftCore, 'applied' | 'termAt'>): boolean {
     const awaited = this.#awaited
-    if (awaited === undefined || awaited.index > applied) return
+    if (awaited === undefined || awaited.index > replica.applied || replica.termAt(replica.applied) !== awaited.term) return false
     this.#awaited = undefined
-    this.compare(awaited.index, awaited.hash, applied)
-  }
-
-  #differs(index: LogIndex): PlatformError {
-    const text =
-      `the state of raft group ${this.#group} differs from that of its leader after entry ${index}. ` +
-      'Neither can be trusted before it is known which one is wrong: compare with a third replica, then replace the wrong one by a new member.'
-    return new PlatformError(ERROR_CODES.dataDamaged, text, { detail: { group: this.#group, index } })
+    const own = this.#machine.stateHash?.(awaited.index)
+    return own !== undefined && own !== awaited.hash
   }
 }

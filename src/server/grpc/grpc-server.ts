@@ -237,7 +237,8 @@ export class GrpcServer implements Component, RpcServer {
       if (isAsked) return
       isAsked = true
       call.pause()
-      handler(request, peer).then(
+      // A handler that throws while it decodes the request fails this call only.
+      new Promise<Buffer>((resolve) => resolve(handler(request, peer))).then(
         (answer) => reply(call, answer),
         (error: unknown) => this.fail(call, error),
       )

@@ -277,7 +277,7 @@ export class ClusterPlayer {
     assert.ok(start)
     const offer: Snapshot = { kind: 'snapshotOffer', from, to, term: core.term, start, formatVersion: 0 }
     const receiver = this.#member(to)
-    this.#said.push(receiver.up.wouldInstall(start.index, start.term) ? describeMessage(offer) : `${describeMessage(offer)}: not wanted`)
+    this.#said.push(receiver.up.wouldInstall(offer) ? describeMessage(offer) : `${describeMessage(offer)}: not wanted`)
     receiver.receive(offer, applied)
     core.snapshotDone(to, start.index)
   }

@@ -7,7 +7,7 @@ import type { ConfState, Entry, Message } from '../../../src/raft/core/message.t
 const OPERATORS = { addVoter: '+', addLearner: '~', remove: '-' } as const
 
 export function describeEntry({ term, index, kind, data }: Entry): string {
-  const change = kind === 'conf' ? decodeConfChange(data).map((operation) => OPERATORS[operation.kind] + operation.node) : []
+  const change = kind === 'conf' ? (decodeConfChange(data) ?? []).map((operation) => OPERATORS[operation.kind] + operation.node) : []
   const text = kind === 'conf' ? change.join(' ') || 'leave' : kind === 'empty' ? 'empty' : data.toString().replaceAll('.', '')
   return `${term}:${index}(${text})`
 }

@@ -233,7 +233,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     story: 'batches wait for room',
-    expected: ['positions of a log have no gap'],
+    expected: ['second history'],
     name: 'a-batch-is-proposed-in-a-later-term',
     rule: 'L11',
     file: 'src/raft/group/requests.js',

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps the last log lines of all nodes for the report of a failure. Text is built only when somebody reads it.
 import type { LogFields, Logger, LogLevel } from '#base/port/logger'
+import { REJECTION_LINE } from '../../../src/raft/peer/rejection-report.ts'
 import type { Life } from '../world/life.ts'
-import type { World } from '../world/world.ts'
+import { SimFailure, type World } from '../world/world.ts'
 
 const LINES_MAX = 300
 
@@ -16,7 +17,14 @@ interface Line {
   readonly fields: LogFields | undefined
 }
 
+/** A node has rejected a peer's message as impossible. It survives that, but the run has found two histories or a bug. */
+class SecondHistory extends SimFailure {
+  readonly checker = 'second history'
+}
+
 export class LogCollector {
+  /** Set by a run that destroys all evidence of a stale disk on purpose. */
+  allowsSecondHistory = false
   readonly #world: World
   readonly #lines: Line[] = []
 
@@ -43,6 +51,8 @@ export class LogCollector {
         if (!life.alive) return
         const { node, incarnation } = life
         this.#lines.push({ timeMs: this.#world.nowMs, node, incarnation, level, scope, message, fields })
+        if (message === REJECTION_LINE && !this.allowsSecondHistory)
+          this.#world.fail(new SecondHistory(`node ${node}: ${fields?.['problem']}`))
         if (this.#lines.length > 2 * LINES_MAX) this.#lines.splice(0, LINES_MAX)
       },
       scope: (name) => this.#scoped(life, scope === '' ? name : `${scope}.${name}`),

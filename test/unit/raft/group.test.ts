@@ -45,6 +45,7 @@ function newBench(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax = 
     onLoaded: () => {},
     onLeader: () => {},
     onForgetful: () => {},
+    onRejected: () => {},
     crash: (reason) => {
       crashes.push(reason)
       group.halt()

@@ -135,13 +135,16 @@ test('an installation that a crash has broken off is begun again at the next sta
   assert.deepEqual(back.disk.paths(), [])
 })
 
-test('a follower whose state is not that of its leader ends itself (R51)', async () => {
+test('a follower whose state is not that of its leader stays up, leaves the group and says why (R51)', async () => {
   const { trio, leader, followers } = await startTrio()
   for (const { machine, id } of trio.members.values()) machine.hashes.set(64, id === followers[1].id ? 2 : 1)
   for (let count = 0; count < 70; count++) propose(leader, 'x')
-  await trio.until(() => followers[1].crashes.length > 0)
-  assert.match(String(followers[1].crashes[0]), /differs from that of its leader after entry 64/)
-  assert.deepEqual([leader.crashes, followers[0].crashes], [[], []])
+  await trio.until(() => /has a different state than this node/.test(followers[1].host.unready() ?? ''))
+  propose(leader, 'later')
+  await trio.until(() => followers[0].machine.commands.includes('later') && leader.group.status().absent.includes(followers[1].id))
+  assert.equal(followers[1].machine.commands.includes('later'), false)
+  assert.deepEqual([leader.crashes, followers[0].crashes, followers[1].crashes], [[], [], []])
+  await followers[1].host.stop()
 })
 
 test('a new node is a learner first, is promoted, and may then be the majority together with one other', async () => {

@@ -117,10 +117,10 @@ export class Leadership {
 
   appendConf(change: ConfChange): LogIndex {
     const { log, election, membership, replication } = this.#options
-    const { index } = log.append(election.term, 'conf', encodeConfChange(change))
-    membership.appended(index)
+    const entry = log.append(election.term, 'conf', encodeConfChange(change))
+    membership.appended(entry)
     replication.touch()
-    return index
+    return entry.index
   }
 
   /** The end of a joint configuration is not waited for: whoever leads proposes it (R36). */
@@ -151,7 +151,7 @@ export class Leadership {
     const { node, log, membership, replication } = this.#options
     const progress = replication.progress(to)
     if (to === node || !membership.conf.voters.includes(to) || membership.hasUnapplied(log.lastIndex)) return 'refused'
-    if (progress === undefined || progress.isForgetful || progress.state === 'snapshot') return 'refused'
+    if (progress === undefined || progress.isExcluded || progress.state === 'snapshot') return 'refused'
     if (this.isTransferring) return this.#transfer.to === to ? 'started' : 'refused'
     this.#transfer.start(to)
     if (progress.match === log.lastIndex) this.#sendTimeoutNow(to)

@@ -41,6 +41,7 @@ export class Progress {
   /** It has acknowledged so much in an earlier term, and that was committed: it holds it for ever (R46). */
   readonly #floor: LogIndex
   #forgetful = false
+  #conflicting = false
   /** Has answered since the last look (R14). */
   heard = true
   /** The last round of heartbeats that it has answered (R28). */
@@ -58,7 +59,7 @@ export class Progress {
 
   /** `match`, of a replica whose word can be counted on. */
   get counted(): LogIndex {
-    return this.#forgetful ? INDEX_NONE : this.#match
+    return this.isExcluded ? INDEX_NONE : this.#match
   }
 
   /** What it must hold, as it has acknowledged it in this term or in an earlier one. */
@@ -79,13 +80,23 @@ export class Progress {
     return this.#forgetful
   }
 
+  /** Has committed entries that this leader lacks. It is sent nothing for the rest of the term, so that it keeps them. */
+  get isConflicting(): boolean {
+    return this.#conflicting
+  }
+
+  /** Counts towards no quorum. */
+  get isExcluded(): boolean {
+    return this.#forgetful || this.#conflicting
+  }
+
   get loadingFrom(): LogIndex | undefined {
     return this.#loadingFrom
   }
 
   /** Whether nothing at all may be sent now. */
   get isPaused(): boolean {
-    return this.#state === 'snapshot' || this.#paused || this.#forgetful || this.#loadingFrom !== undefined
+    return this.#state === 'snapshot' || this.#paused || this.isExcluded || this.#loadingFrom !== undefined
   }
 
   isFull({ inflightMessagesMax, inflightBytesMax }: InflightLimits): boolean {
@@ -175,6 +186,10 @@ export class Progress {
 
   forget(): void {
     this.#forgetful = true
+  }
+
+  markConflicting(): void {
+    this.#conflicting = true
   }
 
   startLoad(): void {

@@ -91,10 +91,14 @@ export class Replication {
   membersChanged(): void {
     const members = membersOf(this.#options.membership.conf)
     const next = this.#options.log.lastIndex + 1
-    this.#marks.keepOnly(members)
     for (const node of this.#progress.keys()) if (!members.includes(node)) this.#progress.delete(node)
     for (const node of members) if (!this.#progress.has(node)) this.#progress.set(node, new Progress(next, this.#marks.indexOf(node)))
     this.#isDirty = true
+  }
+
+  /** Forgets what other nodes than these acknowledged in earlier terms. */
+  keepMarksOf(members: readonly NodeId[]): void {
+    this.#marks.keepOnly(members)
   }
 
   /** There is something new to send: entries, or a commit index. */
@@ -106,17 +110,25 @@ export class Replication {
   acknowledge(from: NodeId, index: LogIndex): boolean {
     assert(index <= this.#options.log.lastIndex, 'nobody acknowledges entries that the leader does not have')
     const progress = this.#progress.get(from)
-    if (progress === undefined || progress.isForgetful) return false
+    if (progress === undefined || progress.isExcluded) return false
     progress.heard = true
     const isNews = progress.acknowledge(index, this.#sequence)
     if (from !== this.#options.node) this.#followUp(progress)
     return isNews && index > this.#options.log.commit && this.commit()
   }
 
+  /** `to` has committed entries beyond the end of this log. It is excluded, and shown the last entry here so that it can detect the conflict too. */
+  excludeConflicting(to: NodeId): void {
+    const progress = this.#progress.get(to)
+    if (progress === undefined || progress.isExcluded) return
+    progress.markConflicting()
+    this.#sendAppend(to, this.#options.log.lastIndex, NO_ENTRIES)
+  }
+
   /** `from` does not have the entry that a request was to follow. */
   reject(from: NodeId, { index, hintIndex, hintTerm, sequence }: AppendResponse): void {
     const progress = this.#progress.get(from)
-    if (progress === undefined || progress.isForgetful) return
+    if (progress === undefined || progress.isExcluded) return
     progress.heard = true
     if (progress.isAmnesia(hintIndex, sequence)) {
       progress.forget()
@@ -144,7 +156,7 @@ export class Replication {
     if (progress === undefined) return
     progress.heard = true
     progress.resume(this.#options.log.lastIndex)
-    if (!progress.isForgetful) progress.readRound = Math.max(progress.readRound, round)
+    if (!progress.isExcluded) progress.readRound = Math.max(progress.readRound, round)
     if (progress.match < this.#options.log.lastIndex || progress.state === 'probe') this.#isDirty = true
   }
 
@@ -159,7 +171,7 @@ export class Replication {
     const { membership, node } = this.#options
     const isHeard = (voter: NodeId): boolean => {
       const progress = this.#progress.get(voter)
-      return voter === node || (progress?.heard === true && !progress.isForgetful)
+      return voter === node || (progress?.heard === true && !progress.isExcluded)
     }
     const result = voteResult(membership.voters, isHeard)
     this.#look()
@@ -226,7 +238,7 @@ export class Replication {
   heartbeat(round: number): void {
     const { node, log, outbox } = this.#options
     for (const [to, progress] of this.#progress) {
-      if (to === node) continue
+      if (to === node || progress.isConflicting) continue
       if (progress.isForgetful) {
         this.#tellLogLost(to, progress.acknowledged)
         continue
@@ -292,10 +304,16 @@ export class Replication {
   }
 
   #send(to: NodeId, progress: Progress, entries: readonly Entry[]): void {
-    const { node, log, outbox } = this.#options
-    const previousIndex = progress.next - 1
-    const previousTerm = must(log.term(previousIndex), 'entries are sent while the log reaches back to the one before')
     assert(entries.length === 0 || entries[0]?.index === progress.next, 'what is sent follows on what was sent before')
+    this.#sendAppend(to, progress.next - 1, entries)
+    let bytes = 0
+    for (const entry of entries) bytes += entryCostBytes(entry.data)
+    progress.sent(entries.length, bytes, this.#options.log.commit)
+  }
+
+  #sendAppend(to: NodeId, previousIndex: LogIndex, entries: readonly Entry[]): void {
+    const { node, log, outbox } = this.#options
+    const previousTerm = must(log.term(previousIndex), 'entries are sent while the log reaches back to the one before')
     const { commit } = log
     outbox.send({
       kind: 'appendRequest',
@@ -308,9 +326,6 @@ export class Replication {
       commit,
       sequence: ++this.#sequence,
     })
-    let bytes = 0
-    for (const entry of entries) bytes += entryCostBytes(entry.data)
-    progress.sent(entries.length, bytes, commit)
   }
 
   #tellLogLost(to: NodeId, index: LogIndex): void {

@@ -1,20 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a replica comes to lead: when it stands for election, whom it asks, and what it answers to others who ask (R12-R18).
-import { must } from '#base/assert'
 import type { Answer } from '../answer.ts'
 import type { RaftLog } from '../log.ts'
 import type { Membership } from '../membership.ts'
-import type { NodeId, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from '../message.ts'
+import {
+  type LogIndex,
+  NODE_NONE,
+  type NodeId,
+  type PreVoteRequest,
+  type PreVoteResponse,
+  type VoteRequest,
+  type VoteResponse,
+} from '../message.ts'
 import type { Outbox } from '../outbox.ts'
 import type { Election } from './election.ts'
+import type { LogEnd, VoteGuard } from './vote-guard.ts'
 
 export interface CandidacyOptions {
   readonly node: NodeId
   readonly log: RaftLog
   readonly election: Election
+  readonly guard: VoteGuard
   readonly membership: Membership
   readonly outbox: Outbox
   readonly answer: Answer
+  readonly rejoinIndex: LogIndex
 }
 
 export class Candidacy {
@@ -26,8 +36,9 @@ export class Candidacy {
 
   /** Time has passed for a replica that does not lead. */
   tick(): void {
-    const { election, membership } = this.#options
+    const { election, guard, membership } = this.#options
     election.tick()
+    if (election.leader === NODE_NONE) guard.tick()
     // The only voter does not wait for a leader to be heard: there is no other that could lead.
     if (membership.isOnlyVoter) {
       if (election.role !== 'candidate') this.campaign(false)
@@ -38,6 +49,7 @@ export class Candidacy {
   campaign(transfer: boolean): void {
     const { node, log, election, membership, outbox } = this.#options
     if (!this.#mayStand || election.role === 'candidate' || election.role === 'leader') return
+    if (!transfer && !this.#guardAllows(log)) return
     election.campaign()
     const { term } = election
     outbox.sendAfterPersist({ kind: 'voteResponse', from: node, to: node, term, granted: true })
@@ -47,12 +59,12 @@ export class Candidacy {
   }
 
   onPreVoteRequest({ from, term, lastIndex, lastTerm }: PreVoteRequest): void {
-    const { node, log, election, answer } = this.#options
+    const { node, log, election, guard, answer } = this.#options
+    guard.observe(from, { lastIndex, lastTerm })
     const mayVote = term > election.term || (term === election.term && election.canVoteFor(from))
-    const granted = mayVote && log.isCoveredBy(lastIndex, lastTerm)
+    const granted = mayVote && !this.isRejoining && log.isCoveredBy(lastIndex, lastTerm) && this.#guardAllows({ lastIndex, lastTerm })
     // Granted, it speaks of the term to come; refused, it teaches a candidate that is behind the term of now (R13).
-    const { commit } = log
-    const commitTerm = must(log.term(commit), 'the term of the commit index is known')
+    const { commit, commitTerm } = log
     answer({ kind: 'preVoteResponse', from: node, to: from, term: granted ? term : election.term, granted, commit, commitTerm })
   }
 
@@ -68,9 +80,11 @@ export class Candidacy {
   }
 
   /** A learner votes too: it may have become a voter without knowing it yet (R18). */
-  onVoteRequest({ from, term, lastIndex, lastTerm }: VoteRequest): void {
+  onVoteRequest({ from, term, lastIndex, lastTerm, transfer }: VoteRequest): void {
     const { node, log, election, answer } = this.#options
-    const granted = election.canVoteFor(from) && log.isCoveredBy(lastIndex, lastTerm)
+    // The target of a transfer has the whole log of the leader.
+    const isAllowed = !this.isRejoining && (transfer || this.#guardAllows({ lastIndex, lastTerm }))
+    const granted = isAllowed && election.canVoteFor(from) && log.isCoveredBy(lastIndex, lastTerm)
     if (granted) election.grant(from)
     answer({ kind: 'voteResponse', from: node, to: from, term, granted })
   }
@@ -87,7 +101,12 @@ export class Candidacy {
   /** A voter whose configuration is that of its commit index, and whose state is that of its log (R18). */
   get #mayStand(): boolean {
     const { log, membership } = this.#options
-    return membership.isVoter && log.installing === undefined && !membership.hasUnapplied(log.commit)
+    return membership.isVoter && !this.isRejoining && log.installing === undefined && !membership.hasUnapplied(log.commit)
+  }
+
+  /** See `RaftCoreOptions.rejoinIndex`. */
+  get isRejoining(): boolean {
+    return this.#options.log.commit < this.#options.rejoinIndex
   }
 
   /** Asks whether it would be elected, before it disturbs anybody (R13). */
@@ -97,6 +116,11 @@ export class Candidacy {
     const { lastIndex, lastTerm } = log
     const term = election.term + 1
     for (const to of this.#otherVoters(membership)) outbox.send({ kind: 'preVoteRequest', from: node, to, term, lastIndex, lastTerm })
+  }
+
+  #guardAllows(candidate: LogEnd): boolean {
+    const { guard, membership } = this.#options
+    return guard.allows(candidate, this.#otherVoters(membership))
   }
 
   #otherVoters({ voters }: Membership): readonly NodeId[] {

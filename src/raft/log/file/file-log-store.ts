@@ -21,6 +21,7 @@ import type {
   Pace,
   RecoveredGroup,
   StoredGroup,
+  TornTail,
 } from '../../log-store.ts'
 import { type EncodedFrame, encodeFrame, sealFrame } from './append.ts'
 import { recover } from './check/recover.ts'
@@ -87,6 +88,7 @@ export class FileLogStore implements LogStore {
   #busy: Promise<void> | undefined
   #idleTimer: Timer | undefined
   #lastWriteMs = 0
+  #tornTail: TornTail | undefined
 
   constructor(disk: Disk, clock: Clock, options: FileLogOptions) {
     this.#disk = disk
@@ -99,6 +101,10 @@ export class FileLogStore implements LogStore {
     this.#checksumOf = options.checksumOf
     this.#cleanEnd = new CleanEndFile(disk, options.directory)
     this.#indexes = new IndexFiles(disk, options.directory)
+  }
+
+  get tornTail(): TornTail | undefined {
+    return this.#tornTail
   }
 
   async open(): Promise<readonly RecoveredGroup[]> {
@@ -121,6 +127,7 @@ export class FileLogStore implements LogStore {
       this.#chain = recovered.chain
       this.#cleanEndStands = clean !== undefined
       this.#marked = recovered.marked
+      this.#tornTail = recovered.tornTail
       if (this.#segments.length === 0) await this.#createSegment(0)
       this.#durable = this.#active().end
       this.#armIdleTimer()

@@ -278,7 +278,7 @@ export class ClusterRun {
       return
     }
     const receiver = this.#member(offer.to)
-    if (receiver.up.wouldInstall(offer.start.index, offer.start.term)) this.seen.snapshots++
+    if (receiver.up.wouldInstall(offer)) this.seen.snapshots++
     receiver.receive(offer, state)
     sender?.snapshotDone(offer.to, offer.start.index)
   }

@@ -20,8 +20,8 @@ test('a change is the same after the log', () => {
   const change = [add(1), learn(2 ** 40), remove(3)]
   assert.deepEqual(decodeConfChange(encodeConfChange(change)), change)
   assert.deepEqual(decodeConfChange(encodeConfChange(LEAVE_JOINT)), [])
-  assert.throws(() => decodeConfChange(Buffer.from([9, 0, 0, 0, 0, 0, 0, 0, 1])), /operation on the membership is known/)
-  assert.throws(() => decodeConfChange(Buffer.alloc(8)), /list of operations/)
+  assert.equal(decodeConfChange(Buffer.from([9, 0, 0, 0, 0, 0, 0, 0, 1])), undefined)
+  assert.equal(decodeConfChange(Buffer.alloc(8)), undefined)
 })
 
 test('one operation on voters takes effect at once, any number on learners too (R32)', () => {

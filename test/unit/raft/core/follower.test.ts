@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What no honest leader sends: a replica that hears it has lost log, or meets a bug, and stops before it does harm (R10, R22, R25).
+// What no leader of a correct group sends: the replica stops if it has lost log itself, and otherwise rejects the message (R10, R22, R25).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Entry } from '../../../../src/raft/core/message.ts'
@@ -30,8 +30,6 @@ test('a commit index beyond the log says that this replica has lost what it ackn
 test('so does another entry than its own at the commit index, which would be applied (R25, R21)', () => {
   assert.throws(() => follower().step(heartbeat(2, 2)), { name: 'LogLost', acknowledged: 2, found: 2 })
   const member = follower()
-  member.step(heartbeat(1, 7))
-  assert.equal(member.up.commit, 1, 'what is committed here is not asked about')
   member.step(heartbeat(2, 1))
   assert.equal(member.up.commit, 2)
 })
@@ -51,14 +49,37 @@ test('a commit index beyond what a request has verified is not taken over (R21)'
   assert.equal(member.up.commit, 1)
 })
 
-test('entries that do not follow on the one they are said to follow stop the replica', () => {
-  assert.throws(() => follower().step(append(1, [entry(3, 2)])), /entries follow on the one/)
+test('a replica that has caught up since its start survives the claim that it lost entries', () => {
+  const member = follower()
+  member.step({ ...append(2, [entry(3, 2)]), commit: 3 })
+  assert.equal(member.up.step({ kind: 'logLost', from: 3, to: 1, term: 7, index: 9 }), 'unfoundedLoss')
+  assert.equal(member.up.step({ ...heartbeat(9, 7), from: 3, term: 7 }), 'unfoundedLoss')
+  assert.deepEqual([member.up.term, member.up.leader, member.up.commit], [2, 2, 3])
 })
 
-test('two leaders in one term stop the replica (R10)', () => {
+test('entries that do not follow on the one they are said to follow are rejected', () => {
+  assert.equal(follower().up.step(append(1, [entry(3, 2)])), 'malformed')
+})
+
+test('a second leader of a term is rejected (R10)', () => {
   const member = follower()
   member.step(append(1, []))
-  assert.throws(() => member.step({ ...append(1, []), from: 3 }), /a term has one leader/)
+  assert.equal(member.up.step({ ...append(1, []), from: 3 }), 'secondLeader')
+  assert.deepEqual([member.up.leader, member.up.isDiverged], [2, false])
+})
+
+test('a leader that contradicts a committed entry is refused, snapshots included, until a compatible leader commits', () => {
+  for (const contradiction of [heartbeat(1, 2), { ...append(0, [entry(1, 2)]), previousTerm: 0 }, { ...append(1, []), previousTerm: 2 }]) {
+    const core = follower().up
+    assert.equal(core.step(heartbeat(0, 0)), undefined)
+    assert.equal(core.step(contradiction), 'conflictingLeader')
+    assert.equal(core.step(heartbeat(0, 0)), 'conflictingLeader')
+    const start = { index: 9, term: 3, conf: confOf([1, 2, 3]) }
+    assert.equal(core.step({ kind: 'snapshotOffer', from: 3, to: 1, term: 3, start, formatVersion: 0 }), 'conflictingLeader')
+    assert.deepEqual([core.isDiverged, core.leader, core.lastIndex, core.termAt(1)], [true, 0, 2, 1])
+    assert.equal(core.step({ ...append(2, [entry(3, 4)]), from: 3, term: 4, commit: 3 }), undefined)
+    assert.deepEqual([core.isDiverged, core.leader, core.commit], [false, 3, 3])
+  }
 })
 
 test('a snapshot of a time before this replica was a member is installed, and the replica has no vote before it applies that it is one', () => {

@@ -28,6 +28,8 @@ export interface MemberOptions {
   readonly limits: RaftLimits
   readonly timing: RaftTiming
   readonly random: (min: number, max: number) => number
+  readonly hadTornTail?: boolean
+  readonly rejoinIndex?: LogIndex
 }
 
 export const NO_DISK: Disk = { hardState: { term: 0, vote: 0, commit: 0 }, start: { index: 0, term: 0, conf: CONF_NONE }, entries: [] }
@@ -95,14 +97,19 @@ export class Member {
     this.snapshotsTo = []
   }
 
+  /** For a message that must not be rejected. */
   step(message: Message): void {
-    this.up.step(message)
+    assert.equal(this.up.step(message), undefined)
   }
 
   /** A snapshot was received whole, and its offer comes with it. */
-  receive(offer: Extract<Message, { kind: 'snapshotOffer' }>, state: readonly Entry[]): void {
-    if (this.up.wouldInstall(offer.start.index, offer.start.term)) this.#received = state
-    this.up.step(offer)
+  receive(
+    offer: Extract<Message, { kind: 'snapshotOffer' }>,
+    state: readonly Entry[],
+    step = (message: Message): void => this.step(message),
+  ): void {
+    if (this.up.wouldInstall(offer)) this.#received = state
+    step(offer)
   }
 
   /** Collects what may be sent at once. */

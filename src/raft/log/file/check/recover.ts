@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
+import type { TornTail } from '../../../log-store.ts'
 import type { CleanEnd } from '../clean-end.ts'
 import { damaged } from '../damage.ts'
 import { FRAME, type LogPosition, SEGMENT_HEADER_BYTES, SEGMENT_VERSION, segmentBase, segmentName } from '../frame.ts'
@@ -29,6 +30,7 @@ export interface Recovered {
   readonly chain: number
   /** Whether the bytes on the disk alone prove that all of the log is durable. */
   readonly marked: boolean
+  readonly tornTail: TornTail | undefined
 }
 
 /** Reads the log of a directory into an empty table: the last file, and the indexes of those before it, which are made again when they are not right. Rejects with dataDamaged, having changed nothing, when bytes are not what was written; with copies elsewhere, unless these are the data of entries alone. */
@@ -92,8 +94,9 @@ class Recovery {
       this.#checkEnds(found)
       const groups = this.#table.settle()
       if (typeof groups === 'string') throw this.#wrongEnd(groups)
+      const tornTail = this.#tornTail()
       await this.#repair(found)
-      return { groups, segments: this.#segments, chain: this.#chain ?? 0, marked: this.#marked || this.#clean !== undefined }
+      return { groups, segments: this.#segments, chain: this.#chain ?? 0, marked: this.#marked || this.#clean !== undefined, tornTail }
     } catch (error) {
       for (const segment of found) await segment.retire()
       throw error
@@ -223,6 +226,13 @@ class Recovery {
   #wrongEnd(text: string): PlatformError {
     const last = this.#segments[this.#segments.length - 1] ?? this.#abandoned
     return damaged(last?.fullPath ?? this.#disk.fullPath(this.#directory), last?.size ?? 0, text)
+  }
+
+  /** The bytes that the repair is going to discard. */
+  #tornTail(): TornTail | undefined {
+    const segment = this.#abandoned ?? (this.#cutAt === undefined ? undefined : this.#segments.at(-1))
+    const offset = this.#cutAt ?? 0
+    return segment && { path: segment.fullPath, offset, bytes: segment.size - offset }
   }
 
   async #repair(found: readonly Segment[]): Promise<void> {
