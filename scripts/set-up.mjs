@@ -10,6 +10,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build, isBuilt } from './set-up/build.mjs'
+import { removeLinkToTemporaryClone } from './set-up/git-install.mjs'
 import { install, isInstalled } from './set-up/install.mjs'
 import { withLock } from './set-up/lock.mjs'
 import { SetUpProblem } from './set-up/problem.mjs'
@@ -22,6 +23,7 @@ async function main(flags) {
   const unknown = flags.find((flag) => !FLAGS.includes(flag))
   if (unknown !== undefined) throw new SetUpProblem(`set-up does not know ${unknown}`, `Its options are ${FLAGS.join(', ')}.`)
   requireNode(process.versions.node)
+  removeLinkToTemporaryClone(ROOT)
   const fresh = flags.includes('--fresh')
   const packagesOnly = flags.includes('--packages')
   if (!fresh && !packagesOnly && isInstalled(ROOT) && isRocksdbProven(ROOT) && isBuilt(ROOT)) return
