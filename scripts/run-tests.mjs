@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the compiled tests, each file in a process of its own, and ends with the line `N passed, N failed`.
 //
-//   node scripts/run-tests.mjs [--all | --only GROUP[,GROUP]] [--concurrency N] [PART-OF-A-PATH ...]
+//   node scripts/run-tests.mjs [--all | --area AREA | --only GROUP[,GROUP]] [--no-skips] [--concurrency N] [PART-OF-A-PATH ...]
 //
-// A group is a folder of test/. Without a choice all groups run but the slow ones. A file that crashes, hangs or leaves with a
-// failure of its own counts as one failed test.
+// A group is a folder of test/; run-tests/tiers.mjs defines the areas. Without arguments the quick tier runs. A file that crashes,
+// hangs or exits with a failure counts as one failed test, and with --no-skips so does each skipped test.
 import { existsSync, readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { runTestFile, stopAll } from './run-tests/test-process.mjs'
+import { areaOf, CORE, EXCLUSIVE, isIn } from './run-tests/tiers.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /** Real processes and sockets, or hours: on request only. */
 const SLOW_GROUPS = ['cluster', 'soak']
-/** Side by side, also on two cores: they wait more than they work, and more of them would be too slow for each other. */
-const SLOW_CONCURRENCY = 3
 const TIMEOUT_SLOW_MS = 600_000
 /** Tests that run against a cluster of three start it first. */
 const TIMEOUT_MS = process.env['TEST_NODES'] === undefined ? 240_000 : TIMEOUT_SLOW_MS
@@ -23,17 +22,20 @@ const TIMEOUT_MS = process.env['TEST_NODES'] === undefined ? 240_000 : TIMEOUT_S
 class UsageError extends Error {}
 
 function parseArguments(given) {
-  const options = { all: false, only: undefined, concurrency: availableParallelism(), parts: [] }
+  const options = { all: false, allowsSkips: true, area: undefined, only: undefined, concurrency: availableParallelism(), parts: [] }
   const left = [...given]
   for (let argument = left.shift(); argument !== undefined; argument = left.shift()) {
     if (argument === '--all') options.all = true
+    else if (argument === '--no-skips') options.allowsSkips = false
+    else if (argument === '--area') options.area = left.shift() ?? ''
     else if (argument === '--only') options.only = (left.shift() ?? '').split(',')
     else if (argument === '--concurrency') options.concurrency = Number(left.shift())
     else if (argument.startsWith('-'))
-      throw new UsageError(`run-tests does not know ${argument}; it knows --all, --only GROUP and --concurrency N`)
+      throw new UsageError(`run-tests does not know ${argument}; it knows --all, --area AREA, --only GROUP, --no-skips and --concurrency N`)
     else options.parts.push(argument)
   }
   if (!(Number.isInteger(options.concurrency) && options.concurrency > 0)) throw new UsageError('--concurrency takes a number from 1')
+  if (!options.all && options.only === undefined && options.parts.length === 0) options.area ??= 'quick'
   return options
 }
 
@@ -52,34 +54,39 @@ function listTests(directory = 'dist/test') {
 
 const groupOf = (source) => source.split('/')[1]
 
-function select(sources, { all, only, parts }) {
+function select(sources, { all, area, only, parts }) {
   const groups = new Set(sources.map(groupOf))
   const unknown = only?.find((group) => !groups.has(group))
   if (unknown !== undefined) throw new UsageError(`there are no tests in test/${unknown}; the groups are ${[...groups].join(', ')}`)
-  const wanted = (group) => (only === undefined ? all || !SLOW_GROUPS.includes(group) : only.includes(group))
+  const isWanted = (source) => {
+    if (area !== undefined) return area === 'core' ? isIn(CORE, source) : areaOf(source) === area
+    return only === undefined ? all || !SLOW_GROUPS.includes(groupOf(source)) : only.includes(groupOf(source))
+  }
   const named = sources.filter((source) => parts.length === 0 || parts.some((part) => source.includes(part)))
-  const chosen = named.filter((source) => wanted(groupOf(source)))
+  const chosen = named.filter(isWanted)
   if (chosen.length > 0) return chosen
   const elsewhere = [...new Set(named.map(groupOf))].join(', ')
   throw new UsageError(`no test file fits${elsewhere && `, but in ${elsewhere} one does: add --only ${elsewhere.split(',')[0]}`}`)
 }
 
-/** Runs the quick files side by side, then the slow ones. */
+/** Runs one file for each core at a time, and then the files that need the machine to themselves. */
 async function runAll(sources, concurrency, onResult) {
-  const isSlow = (source) => SLOW_GROUPS.includes(groupOf(source))
-  const lanes = async (waiting, count, timeoutMs) => {
-    const lane = async () => {
-      for (let source = waiting.shift(); source !== undefined; source = waiting.shift())
-        onResult(await runTestFile(ROOT, source, timeoutMs))
-    }
-    await Promise.all(Array.from({ length: count }, lane))
+  const lane = async (waiting) => {
+    for (let source = waiting.shift(); source !== undefined; source = waiting.shift())
+      onResult(await runTestFile(ROOT, source, areaOf(source) === 'quick' ? TIMEOUT_MS : TIMEOUT_SLOW_MS))
   }
-  await lanes(
-    sources.filter((source) => !isSlow(source)),
-    concurrency,
-    TIMEOUT_MS,
-  )
-  await lanes(sources.filter(isSlow), concurrency === 1 ? 1 : SLOW_CONCURRENCY, TIMEOUT_SLOW_MS)
+  const shared = sources.filter((source) => !isIn(EXCLUSIVE, source))
+  await Promise.all(Array.from({ length: concurrency }, () => lane(shared)))
+  await lane(sources.filter((source) => isIn(EXCLUSIVE, source)))
+}
+
+const failSkipped = (test) => (test.outcome === 'skipped' ? { ...test, outcome: 'failed', error: `unexpected skip: ${test.reason}` } : test)
+
+function printLeftOut(sources) {
+  const areas = sources.map(areaOf).filter((area) => area !== 'quick')
+  const counts = [...new Set(areas)].map((area) => `${area} ${areas.filter((other) => other === area).length}`)
+  console.log(`\nLeft out: ${areas.length} files (${counts.join(', ')}),`)
+  console.log('fresh simulator seeds, mutants, conformance on clusters and other Node.js versions. Run them with: npm run test:full')
 }
 
 function printResult({ source, tests, durationMs, output }) {
@@ -106,7 +113,7 @@ function printSummary(results, wallMs) {
   const of = (outcome) => tests.filter((test) => test.outcome === outcome)
   const failed = of('failed')
   if (failed.length > 0) console.log(`\nFailed:\n${failed.map(inShort).join('\n')}\n`)
-  for (const test of of('skipped')) console.log(`skipped: ${test.source}: ${test.name}`)
+  for (const test of of('skipped')) console.log(`skipped: ${test.source}: ${test.name} (${test.reason})`)
   const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs)[0]
   console.log(
     `\n${results.length} files in ${(wallMs / 1000).toFixed(1)} s, slowest ${slowest?.source ?? '-'}; ${of('skipped').length} tests skipped`,
@@ -121,9 +128,11 @@ async function main() {
   const results = []
   const startMs = performance.now()
   await runAll(sources, options.concurrency, (result) => {
+    if (!options.allowsSkips) result.tests = result.tests.map(failSkipped)
     results.push(result)
     printResult(result)
   })
+  if (options.area === 'quick') printLeftOut(listTests())
   process.exitCode = printSummary(results, performance.now() - startMs) ? 0 : 1
 }
 

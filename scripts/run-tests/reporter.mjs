@@ -37,7 +37,7 @@ function describe(type, data, names) {
   return {
     outcome: isSkipped ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed',
     name: names.join(' > '),
-    reason: typeof skip === 'string' ? skip : undefined,
+    reason: skip === true ? 'no reason was given' : skip,
     error: error === undefined ? undefined : inspect(error.cause ?? error, { colors: false, depth: 8 }),
   }
 }

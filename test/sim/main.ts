@@ -10,7 +10,7 @@ import { runMetaClusters } from './cluster/meta/meta-main.ts'
 import { composeProduction } from './composition.ts'
 import { runEngines } from './engine/engine-main.ts'
 import { explain, kindOf, messageOf } from './failure.ts'
-import { huntMutants } from './mutants/mutant-hunt.ts'
+import { huntMutants, MUTANTS, sampleMutants } from './mutants/mutant-hunt.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
@@ -82,7 +82,8 @@ interface Totals {
 
 async function main(): Promise<number> {
   const [first, named = ''] = process.argv.slice(2)
-  if (first === '--mutants') return huntMutants(named)
+  if (first === '--mutants') return huntMutants(MUTANTS.filter(({ name }) => name.includes(named)))
+  if (first === '--mutant-sample') return huntMutants(sampleMutants(Number(named)))
   const given = readArguments(process.argv.slice(2))
   if (given === undefined) {
     process.stderr.write(
@@ -90,7 +91,7 @@ async function main(): Promise<number> {
         'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --archive | --history | --topologies | --reference]',
         '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
-        '       main.js --mutants [PART OF A NAME]\n',
+        '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
     )
     return 2

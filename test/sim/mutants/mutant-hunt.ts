@@ -54,9 +54,17 @@ export async function countText({ file, from }: Replacement): Promise<number> {
   return (await readFile(join(DIST, file), 'utf8')).split(from).length - 1
 }
 
-/** The exit code of the command. `named` is a part of the names of the mutants to hunt. */
-export async function huntMutants(named: string): Promise<number> {
-  const hunted = MUTANTS.filter(({ name }) => name.includes(named))
+/** Consecutive rounds take different samples, and this many rounds cover all mutants. */
+const SAMPLE_ROUNDS = 10
+
+export const sampleMutants = (round: number): readonly Mutant[] => MUTANTS.filter((_, at) => at % SAMPLE_ROUNDS === round % SAMPLE_ROUNDS)
+
+/** Resolves with the exit code of the command. */
+export async function huntMutants(hunted: readonly Mutant[]): Promise<number> {
+  if (hunted.length === 0) {
+    process.stderr.write('no mutant matches\n')
+    return 2
+  }
   let failures = 0
   process.stdout.write(`${row('mutant', 'rule', 'found by', 'seed')}\n`)
   for (const mutant of hunted) {

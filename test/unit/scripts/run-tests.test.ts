@@ -2,7 +2,7 @@
 // The test runner, run on trees of tests made for the purpose: what it counts, and that nothing that goes wrong is counted as right.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -107,4 +107,31 @@ test('a choice that fits nothing is a failure, not a success with nothing done',
     assert.equal(outcome.lastLine, '0 passed, 1 failed', argv.join(' '))
     assert.equal(outcome.code, 2, argv.join(' '))
   }
+})
+
+test('with --no-skips, a skipped test and a skipped suite fail with their reasons', () => {
+  const text = "test('a', { skip: 'no server' }, () => {}); describe('b', { skip: 'no browser' }, () => { it('c', () => {}) })"
+  const outcome = runOn({ 'unit/a': text }, ['--no-skips'])
+  assert.equal(outcome.lastLine, '0 passed, 2 failed')
+  assert.match(outcome.lines.join('\n'), /unexpected skip: no server.*unexpected skip: no browser/s)
+})
+
+test('the quick tier names what it left out, and a new folder of process tests belongs to an area', () => {
+  const files = { 'unit/a': PASSING, 'smoke/b': PASSING, 'cluster/disk/c': PASSING, 'cluster/new/d': PASSING }
+  const quick = runOn(files)
+  assert.equal(quick.lastLine, '2 passed, 0 failed')
+  assert.ok(quick.lines.includes('Left out: 2 files (disk 1, operation 1),'))
+  assert.equal(runOn(files, ['--area', 'operation']).lastLine, '1 passed, 0 failed')
+})
+
+test('the tiers name only files that exist, and the full tier runs every area', async () => {
+  const { AREAS, CORE, EXCLUSIVE } = await import(path.join(SCRIPTS, 'run-tests/tiers.mjs'))
+  const { FULL_AREAS } = await import(path.join(SCRIPTS, 'test-full/areas.mjs'))
+  const files = readdirSync(path.join(SCRIPTS, '../test'), { recursive: true, encoding: 'utf8' })
+  for (const prefix of [...CORE, ...EXCLUSIVE])
+    assert.ok(
+      files.some((file) => file.startsWith(prefix)),
+      prefix,
+    )
+  for (const area of Object.keys(AREAS)) assert.deepEqual(FULL_AREAS[area].steps[0].command.slice(-2), ['--area', area])
 })

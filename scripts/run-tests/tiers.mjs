@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which test files run in which tier. Every list holds path prefixes below test/.
+
+/** Exhaustive tests without processes. They take too much CPU time for the quick tier. */
+const SWEEPS = [
+  'unit/engine/log/engine-crash-sweep',
+  'unit/raft/log/file/crash-sweep',
+  'unit/raft/log/file/damage-sweep',
+  'unit/sim/reference-broker',
+]
+
+/** The areas of the full tier. A file belongs to the first area that matches, so every file belongs to exactly one. */
+export const AREAS = {
+  simulator: ['sim/', ...SWEEPS],
+  clients: ['cluster/clients/', 'cluster/bridging/'],
+  disk: ['cluster/disk/'],
+  upgrade: ['cluster/released/', 'cluster/nodes/rolling-upgrade', 'cluster/nodes/meta-cluster-upgrade'],
+  nodes: ['cluster/nodes/'],
+  kafka: ['cluster/kafka/'],
+  connectors: ['cluster/sinks/', 'cluster/sources/'],
+  archives: ['cluster/archives/'],
+  packaging: ['cluster/install/'],
+  operation: ['cluster/', 'soak/'],
+  quick: [''],
+}
+
+/** What CI runs after the quick tier. */
+export const CORE = [
+  'cluster/released/',
+  'cluster/nodes/rolling-upgrade',
+  'cluster/disk/durability',
+  'cluster/nodes/broker-cluster',
+  'cluster/nodes/roles.',
+  'cluster/operation/rights',
+  'cluster/operation/security',
+  'cluster/operation/console.',
+  'cluster/sinks/postgresql-sink',
+  'sim/smoke',
+  'sim/cluster/cluster-smoke',
+]
+
+/** Files that measure memory run alone, because garbage collection falls behind on a busy machine. */
+export const EXCLUSIVE = ['cluster/clients/memory', 'cluster/clients/slow-subscribers']
+
+export const isIn = (prefixes, source) => prefixes.some((prefix) => source.startsWith(`test/${prefix}`))
+
+export const areaOf = (source) => Object.keys(AREAS).find((area) => isIn(AREAS[area], source))

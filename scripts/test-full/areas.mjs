@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// The areas of the full test tier: the programs that each needs, and the commands that it runs.
+import { randomInt } from 'node:crypto'
+
+const MQTT_CLIENTS = ['mosquitto', 'mosquitto-clients', 'python3-paho-mqtt']
+const KAFKA_CLIENTS = ['kcat', 'python3-kafka', 'python3-confluent-kafka', 'python3-snappy', 'python3-lz4', 'python3-zstandard']
+const CLIENTS = ['openssl', ...MQTT_CLIENTS, ...KAFKA_CLIENTS]
+const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
+
+/** Fresh in every run, and printed with the commands that use it. */
+const SEED = process.env['TEST_SEED'] ?? String(randomInt(1_000_000, 1_000_000_000))
+const DAY = Math.floor(Date.now() / 86_400_000)
+
+const tests = (...words) => ({ command: ['scripts/run-tests.mjs', '--no-skips', ...words] })
+const files = (area) => tests('--area', area)
+const simulator = (...words) => ({ command: ['dist/test/sim/main.js', ...words] })
+const onNode = (node, ...parts) => ({ ...tests('--all', 'unit/runtime', 'unit/roles', 'smoke/', 'installed-package', ...parts), node })
+
+/** A step is `{ command, env?, node? }`: arguments for Node.js, added environment variables, and another version of Node.js. */
+export const FULL_AREAS = {
+  quick: { debian: ['openssl'], steps: [{ ...files('quick'), env: { FUZZ_SECONDS: '30' } }] },
+  simulator: { steps: [files('simulator')] },
+  seeds: { steps: [simulator('--seeds', '100', '--from', SEED)] },
+  mutants: { steps: [simulator('--mutant-sample', String(DAY))] },
+  conformance: { steps: ['3', 'split'].map((nodes) => ({ ...tests('--only', 'conformance'), env: { TEST_NODES: nodes } })) },
+  clients: { debian: [...CLIENTS, 'haproxy'], steps: [files('clients')] },
+  disk: { debian: [...CLIENTS, 'gcc', 'libc6-dev', 'e2fsprogs'], steps: [files('disk')] },
+  upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
+  nodes: { debian: CLIENTS, steps: [files('nodes')] },
+  kafka: { debian: [...CLIENTS, 'chromium'], steps: [files('kafka')] },
+  connectors: {
+    debian: [...CLIENTS, ...DATABASES, 'slapd', 'rabbitmq-server', 'influxdb', 'victoria-metrics'],
+    conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch' },
+    steps: [files('connectors')],
+  },
+  archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
+  operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], steps: [files('operation')] },
+  packaging: { debian: [...CLIENTS, 'iproute2', 'systemd'], steps: [files('packaging')] },
+  'node-versions': { debian: ['openssl', 'systemd'], steps: [onNode('22.23.3'), onNode('24.21.0', 'one-file')] },
+}
+
+/** What `.ci/run` adds to the quick tier. Its files also belong to the areas above, so it runs only when named. */
+export const CORE_AREA = { debian: [...CLIENTS, 'chromium', 'postgresql'], steps: [files('core')] }

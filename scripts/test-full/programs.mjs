@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// Installs the clients, servers and browser that process tests use: from Debian, or from conda-forge where Debian has none.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { homedir } from 'node:os'
+import path from 'node:path'
+import { findProgram } from '../set-up/command.mjs'
+
+const IS_ROOT = process.getuid?.() === 0
+/** Not in root's home, because some servers refuse to run as root and are started as another user. */
+const CACHE = path.join(IS_ROOT ? '/var/cache' : path.join(homedir(), '.cache'), 'robustmq-test-programs')
+
+/** Packages that start a service when they are installed. Tests start their own servers. */
+const SERVICES = {
+  haproxy: 'haproxy',
+  influxdb: 'influxdb',
+  'mariadb-server': 'mariadb',
+  mosquitto: 'mosquitto',
+  pgbouncer: 'pgbouncer',
+  postgresql: 'postgresql',
+  'rabbitmq-server': 'rabbitmq-server',
+  'redis-server': 'redis-server',
+  slapd: 'slapd',
+  'victoria-metrics': 'victoria-metrics',
+}
+
+const asRoot = (...command) => (IS_ROOT ? ['env', command] : ['sudo', ['env', ...command]])
+
+export function installDebian(packages) {
+  const status = (name) => spawnSync('dpkg-query', ['-W', '-f=${db:Status-Status}', name], { encoding: 'utf8' }).stdout
+  const missing = packages.filter((name) => status(name) !== 'installed')
+  if (missing.length === 0) return
+  if (findProgram('apt-get') === undefined) throw new Error(`these tests need Debian's packages ${missing.join(' ')}`)
+  console.log(`installing ${missing.join(' ')}`)
+  const apt = (...words) => execFileSync(...asRoot('DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq', ...words), { stdio: 'inherit' })
+  apt('update')
+  apt('install', '-y', '--no-install-recommends', ...missing)
+  for (const name of missing) if (name in SERVICES) spawnSync(...asRoot('service', SERVICES[name], 'stop'))
+}
+
+/** `programs` maps a command to its conda-forge package. Returns the directories to append to PATH. */
+export function installConda(programs) {
+  return Object.entries(programs).flatMap(([command, name]) => {
+    if (findProgram(command) !== undefined) return []
+    const prefix = path.join(CACHE, name)
+    if (!existsSync(path.join(prefix, 'bin', command))) {
+      if (findProgram('micromamba') === undefined) throw new Error(`these tests need ${command} on PATH, or micromamba to install ${name}`)
+      console.log(`installing ${name}`)
+      execFileSync('micromamba', ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', name], { stdio: 'inherit' })
+    }
+    return [path.join(prefix, 'bin')]
+  })
+}
+
+/** Installs another version of Node.js from its npm package, and returns the directory of the executable. */
+export function installNode(version) {
+  const name = `node-${process.platform}-${process.arch}`
+  const prefix = path.join(CACHE, `node-${version}`)
+  const directory = path.join(prefix, 'node_modules', name, 'bin')
+  if (!existsSync(directory)) execFileSync('npm', ['install', '--silent', '--prefix', prefix, `${name}@${version}`], { stdio: 'inherit' })
+  return directory
+}
