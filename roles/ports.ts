@@ -32,6 +32,7 @@ import {
   shareDescriptors,
 } from '#runtime'
 import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
+import { recordRoles } from './cluster/role-change.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
 import { openDisk, storeSpace } from './disk-room.ts'
 
@@ -115,6 +116,7 @@ export async function openPorts(
     openIdentity(disk, random, config, { dataPath, dataDirectories: [KV_DIRECTORY, WAL_DIRECTORY] })
   await readIdentity()
   const kv = await openStore({ clock, disk, crash }, dataPath, { tablesOpenMax, space: storeSpace(disk, clock, logger) })
+  await recordRoles(disk, config)
   return {
     clock,
     random,

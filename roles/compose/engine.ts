@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logs of a node, the stored ones each with its Raft group.
+import { hasDurableLogs } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import {
@@ -68,7 +69,8 @@ export function composeEngine(
     intervalMs: retention.checkInterval,
     topics: topicLimits(config.topic),
   }
-  const keepsRecords = config.roles.includes('engine')
+  const isEngine = config.roles.includes('engine')
+  const keepsRecords = hasDurableLogs(config.roles)
   const scrubbed = scrubbedPlaces(host, GROUP.log)
   const room = keepsRecords && {
     room: { disk: ports.disk, freeMinBytes: config.limits.diskFreeMin, reclaimLog: () => host.reclaimDurable() },
@@ -76,7 +78,7 @@ export function composeEngine(
   const placeLog = (log: number, isRead: boolean): Promise<void> => host.homes.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {
     ...room,
-    ...(keepsRecords && archives && { archives }),
+    ...(isEngine && archives && { archives }),
     node: config.nodeId,
     reserve: shared?.reserve,
     keepsRecords,
@@ -104,7 +106,7 @@ export function composeEngine(
       id: GROUP.log + id,
       machine,
       store: storeOf(storage, keepsRecords),
-      ...(shared && { ...stripeMembers(shared.founders, id), isAwaited: false }),
+      ...(shared && { ...(isEngine ? stripeMembers(shared.founders, id) : { voters: [] }), isAwaited: false, onlyAtFirstStart: true }),
     })
     engine.connect(id, group, host.homes.reader(group), shared && group)
     shared?.groups.push(group)

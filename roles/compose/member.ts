@@ -8,6 +8,7 @@ import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
+import type { NodeHealth } from '#contract/client/meta-admin-client'
 import { type BrokerLives, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
 import {
   ADMIN_SERVICE,
@@ -121,11 +122,11 @@ export function composeMember(
   const all = { meta: groups, stripes, logs, statusOf }
   const placed = { ...all, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
   const placement: Placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
-  serveMembership(server, config, service, placed, placement)
+  serveMembership(server, config, view, service, placed, placement)
   // It goes on while the host waits for others.
   const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, standing })
   const shown = viewOf(view, host, messaging.connections)
-  const health = composeHealth(ports, config, alarms, nodes, shown, host)
+  const health = composeHealth(ports, config, alarms, nodes, { ...shown, engineShortage: placement.engineShortage }, host)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
@@ -178,6 +179,7 @@ const holdingsOf = (service: MetaService, engine: EngineService | undefined): Re
 function serveMembership(
   server: RpcServer,
   config: Config,
+  view: NodeView,
   service: MetaService,
   { meta, logs, votesMax, holdings }: PlacedGroups,
   { nodes }: Placement,
@@ -187,7 +189,8 @@ function serveMembership(
       logs().map((group) => keptLog(group, votesMax(group.id), (node) => !isBrokerNode(node) && holdings.of(group.id, node) === 'whole')),
     drop: (group: number) => dropLog(service, group),
   }
-  const membership = new AdminService(meta.map(administered), service.members, sharedNumbersOf(config), kept, nodes)
+  const health = (): NodeHealth => ({ roles: config.roles, unready: view.unready() })
+  const membership = new AdminService(meta.map(administered), service.members, sharedNumbersOf(config), kept, nodes, health)
   server.register(KV_SERVICE, kvRpcService(service.kv))
   server.register(ADMIN_SERVICE, membership.rpcService())
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which components make up a node, in the order of their start. The files of this folder name every part and decide nothing; the simulator composes the same.
 import { Alarms } from '#base/alarms'
-import { hasLogs } from '#base/broker-node'
+import { hasDurableLogs, hasLogs } from '#base/broker-node'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
@@ -51,7 +51,7 @@ export function composeNode(
   const { segmentBytes } = config.engine
   const segmentOptions = { directory: SEGMENT_DIRECTORY, segmentBytes, checksumOf: checksumOfEntry, ...shared }
   const segments = new FileLogStore(ports.disk, ports.clock, segmentOptions)
-  const keepsRecords = config.roles.includes('engine')
+  const keepsRecords = hasDurableLogs(config.roles)
   const reserve = cluster !== undefined && keepsRecords ? new DiskReserve(given.disk, given.clock, config.limits.diskFreeMin) : undefined
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const host = new RaftHost(

@@ -6,7 +6,7 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
-import { BrokerNodes, type MetaService, NodeDuties, StripeBootstrap } from '#meta'
+import { BrokerNodes, LogReadiness, type MetaService, NodeDuties, StripeBootstrap } from '#meta'
 import { type GroupMembers, LeaderSpread, MemberMatch, type RaftGroup, type ReplicaHoldings } from '#raft'
 
 export interface PlacedGroups {
@@ -35,6 +35,8 @@ export interface Placement {
   readonly logHosts: () => GroupMembers
   /** A member that has not reported its roles counts as having all. */
   readonly rolesOf: (node: number) => readonly string[]
+  /** Why the logs have fewer copies than the size of the cluster suggests, if they do. */
+  readonly engineShortage: () => string | undefined
   /** Engines whose disks are nearly full. */
   readonly fullNodes: () => readonly number[]
   /** Lets go of a node without data that has ended. */
@@ -70,13 +72,19 @@ export function composePlacement(
       new LeaderSpread(ports, nodeId, () => [...meta, ...logs()], duties),
       new MemberMatch(ports, { groups: logs, placesOf: (group) => duties.placesOf(group, votesMax(group)), holdings, spareAfterMs }),
     ],
-    late: [duties, brokers, ...(roles.includes('engine') ? [new StripeBootstrap(ports, tables, bootstrap)] : [])],
+    late: [
+      duties,
+      brokers,
+      new LogReadiness(ports, stripes, bootstrap.members),
+      ...(roles.includes('engine') ? [new StripeBootstrap(ports, tables, bootstrap)] : []),
+    ],
     nodes: {
       admitBroker: (address) => brokers.admit(address),
       drain: (node, isDrained) => (isDrained ? duties.drain(node) : duties.undrain(node)),
     },
     logHosts: () => duties.logHosts(),
     rolesOf: (node) => duties.rolesOf(node),
+    engineShortage: () => duties.engineShortage(),
     fullNodes: () => duties.fullEngines(),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,

@@ -16,12 +16,17 @@ export interface HealthParts {
   readonly routes: readonly ApiRoute[]
 }
 
+interface WatchedNode extends Pick<AdminView, 'descriptors' | 'connections'> {
+  /** Absent on a single node. */
+  readonly engineShortage?: () => string | undefined
+}
+
 export function composeHealth(
   ports: Ports,
   config: Config,
   alarms: Alarms,
   nodes: EveryNode,
-  { descriptors, connections }: Pick<AdminView, 'descriptors' | 'connections'>,
+  { descriptors, connections, engineShortage }: WatchedNode,
   host: RaftHost,
 ): HealthParts {
   const { clock, network } = ports
@@ -30,7 +35,7 @@ export function composeHealth(
   const watch = new HealthWatch(clock, alarms, [
     lookAtStalls(alarms),
     lookAtOpenFiles(alarms, rooms),
-    lookAtReplicas(alarms, groups),
+    lookAtReplicas(alarms, groups, engineShortage),
     lookAtClocks(alarms, nodes, clock),
   ])
   return { components: [new AlarmWebhook(ports, config, alarms), watch], routes: [alarmRoute(nodes, alarms)] }

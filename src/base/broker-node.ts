@@ -19,5 +19,8 @@ export const brokerIdAfter = (node: number): number => (isAssignedEngine(node + 
 
 export const onlyServesClients = (roles: readonly string[]): boolean => roles.length === 1 && roles[0] === 'broker'
 
+/** Whether its replicas of the logs are on disk. They are on every node that keeps its id, because Raft does not let a member forget what it has acknowledged. */
+export const hasDurableLogs = (roles: readonly string[]): boolean => hasLogs(roles) && !onlyServesClients(roles)
+
 /** Whether a node takes part in the logs: to keep them, or to serve clients from them. */
 export const hasLogs = (roles: readonly string[]): boolean => roles.some((role) => role !== 'meta')

@@ -7,8 +7,16 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
-import { canDecide, changedGroups, isLog, logsShortOfVotes, logsWithout, logsWithVoteOf } from './cluster-logs.ts'
-import { type ClusterAccess, type ClusterLook, type ClusterPicture, type GroupPicture, isMember, mayHave } from './cluster-look.ts'
+import { canDecide, changedGroups, isLog, logsShortOfVotes, logsWithout, logsWithVoteOf, mayVote } from './cluster-logs.ts'
+import {
+  type ClusterAccess,
+  type ClusterLook,
+  type ClusterPicture,
+  type GroupPicture,
+  isMember,
+  mayHave,
+  unreadyNodes,
+} from './cluster-look.ts'
 import { nodesInWords, stepAfterAdd, stepAfterPromote } from './next-step.ts'
 
 export interface ChangeOptions {
@@ -78,7 +86,7 @@ export class ClusterChange {
     const missing = answers
       ? ''
       : ` and does not answer at ${address} yet: unless it is starting, start it with node_id = ${node} and join = true`
-    return `node ${node} is in all groups${missing}. ${stepAfterAdd(picture)}`
+    return `node ${node} is in all groups${missing}. ${stepAfterAdd(picture, node)}`
   }
 
   /** All of them get their votes in one change of each group: of two voters either one stops the other. */
@@ -168,13 +176,14 @@ export class ClusterChange {
     return `node ${node} takes part again: it gets its share within minutes`
   }
 
-  /** Resolves when each replica has what was committed when this was called. */
+  /** Resolves when every group has a leader, each replica has what was committed when this was called, and every node that answers is ready. */
   async untilCaughtUp(): Promise<string> {
     const { groups } = await this.#lookAtLeaders()
     const targets = new Map(groups.map(({ group, commit }) => [group, commit]))
     const picture = await this.#inGroups(
-      (now) => now.groups.filter((group) => behindIn(group, now, targets.get(group.group) ?? 0) !== undefined),
+      (now) => now.groups.filter((group) => group.isSaidByLeader && behindIn(group, now, targets.get(group.group) ?? 0) !== undefined),
       async (group, now) => ({ waits: `node ${behindIn(group, now, targets.get(group.group) ?? 0)} has not caught up` }),
+      (now) => [...unreadyNodes(now.nodes), ...now.groups.filter(({ isSaidByLeader }) => !isSaidByLeader).map(missingLeader)],
     )
     return `all replicas of ${picture.groups.length} groups have caught up`
   }
@@ -204,13 +213,13 @@ export class ClusterChange {
     )
   }
 
-  /** Takes the step for the groups that `left` gives, again and again until it gives none, and all leaders have been heard. */
-  async #inGroups(left: (picture: ClusterPicture) => readonly GroupPicture[], step: Step): Promise<ClusterPicture> {
+  /** Takes the step for the groups that `left` gives, again and again until it gives none, and `obstacles` names nothing to wait for. */
+  async #inGroups(left: (picture: ClusterPicture) => readonly GroupPicture[], step: Step, obstacles = unheard): Promise<ClusterPicture> {
     let waited = ''
     for (;;) {
       const picture = await this.#look.look()
       const groups = left(picture)
-      const reasons = unheard(picture, groups)
+      const reasons = obstacles(picture, groups)
       if (groups.length === 0 && reasons.length === 0) return picture
       for (const group of groups) {
         const reason = await this.#tryStep(step, group, picture)
@@ -291,7 +300,7 @@ export class ClusterChange {
 function isReplaceable(node: NodeId, log: GroupPicture, picture: ClusterPicture): boolean {
   if (!isLog(log) || !log.voters.includes(node)) return false
   const others = picture.nodes.filter(
-    (other) => other.node !== node && !isBrokerNode(other.node) && other.problem === undefined && mayHave(picture, other.node, log),
+    (other) => other.node !== node && !isBrokerNode(other.node) && other.problem === undefined && mayVote(picture, other.node, log),
   )
   return others.length >= log.votesMax
 }
@@ -313,10 +322,11 @@ function unheard(picture: ClusterPicture, left: readonly GroupPicture[]): string
   if (groups.length === 0) return ['the nodes that answer know no group yet']
   // A log whose voters are away is no reason to wait.
   const silent = groups.filter((group) => !group.isSaidByLeader && !left.includes(group) && (!isLog(group) || canDecide(group, picture)))
-  return silent.map(
-    ({ group, leader }) => `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`,
-  )
+  return silent.map(missingLeader)
 }
+
+const missingLeader = ({ group, leader }: GroupPicture): string =>
+  `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`
 
 /** Nobody else can say what was acknowledged there. */
 const tiedTo = (node: NodeId, lost: readonly GroupPicture[]): PlatformError =>

@@ -3,7 +3,7 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import type { MetaAdminClient, MetaGroupStatus, MetaMember, MetaMembers } from '#contract/client/meta-admin-client'
+import type { MetaAdminClient, MetaGroupStatus, MetaMember, MetaMembers, NodeHealth } from '#contract/client/meta-admin-client'
 
 /** The way to the nodes. */
 export interface ClusterAccess {
@@ -14,7 +14,8 @@ export interface ClusterAccess {
   joinToken?(validMs: number, members: ReadonlyMap<NodeId, string>): string
 }
 
-export interface NodePicture {
+/** `roles` and `unready` are absent when the node does not answer, or runs an earlier release. */
+export interface NodePicture extends Partial<NodeHealth> {
   readonly node: NodeId
   /** '' when it is not known. */
   readonly address: string
@@ -61,6 +62,14 @@ export function mayHave({ nodes }: ClusterPicture, node: NodeId, { group }: Grou
   const own = nodes.find((some) => some.node === node)?.groups ?? []
   return group < LOGS_FROM || own.length === 0 || own.some((some) => some.group >= LOGS_FROM)
 }
+
+/** True only when the node itself says that it does not have the role. */
+export const lacksRole = ({ nodes }: ClusterPicture, node: NodeId, role: string): boolean =>
+  nodes.find((some) => some.node === node)?.roles?.includes(role) === false
+
+/** One line for each node that answers and is not ready. */
+export const unreadyNodes = (nodes: readonly NodePicture[]): readonly string[] =>
+  nodes.flatMap(({ node, unready = [] }) => (unready.length === 0 ? [] : [`node ${node} is not ready: ${unready.join('; ')}`]))
 
 /** For a node that is asked how it stands: one that takes longer is as good as down. */
 const ASK_MS = 3000
@@ -125,6 +134,7 @@ export class ClusterLook {
         node,
         address: this.#addresses.get(node) ?? '',
         programVersion: members.find((member) => member.node === node)?.programVersion ?? 0,
+        ...answers.get(node)?.membership.health,
         groups: answers.get(node)?.status ?? [],
         problem: answers.has(node) ? undefined : (problems.get(node) ?? 'its address is not known'),
       }))

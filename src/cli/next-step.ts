@@ -2,7 +2,7 @@
 // What an operator is told to do after a node was added or has got its vote, so that a cluster does not stay as it is unsafe.
 import { hasAssignedId } from '#base/broker-node'
 import type { NodeId } from '#base/port/peer-transport'
-import type { ClusterPicture } from './cluster-look.ts'
+import { type ClusterPicture, lacksRole } from './cluster-look.ts'
 
 const PROMOTE = 'robustmq ctl cluster promote'
 
@@ -13,9 +13,11 @@ export function nodesInWords(nodes: readonly NodeId[]): string {
 }
 
 /** The group of the metadata stands for all: commands treat them alike. */
-export function stepAfterAdd({ groups: [metadata] }: ClusterPicture): string {
+export function stepAfterAdd(picture: ClusterPicture, added: NodeId): string {
+  if (lacksRole(picture, added, 'meta')) return 'It gets its votes in the logs without being promoted'
+  const [metadata] = picture.groups
   const { voters = [] } = metadata ?? {}
-  const learners = (metadata?.learners ?? []).filter((node) => !hasAssignedId(node))
+  const learners = (metadata?.learners ?? []).filter((node) => !lacksRole(picture, node, 'meta') && !hasAssignedId(node))
   if (learners.length === 0) return 'It has its votes already'
   if (learners.length > 1 || voters.length % 2 === 0)
     return `To give ${learners.length === 1 ? 'it its vote' : `${nodesInWords(learners)} their votes in one change`}: ${PROMOTE} ${learners.join(' ')}`

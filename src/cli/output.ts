@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A cluster as text for people.
-import { type ClusterPicture, type GroupPicture, isMember, type NodePicture } from './cluster-look.ts'
+import { type ClusterPicture, type GroupPicture, isMember, type NodePicture, unreadyNodes } from './cluster-look.ts'
 import { Table } from './text/table.ts'
 
 export function clusterText({ clusterVersion, nodes, groups }: ClusterPicture): string {
@@ -15,6 +15,7 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterPicture): 
     table([['NODE', 'ADDRESS', 'STATE', 'VERSION', 'VOTES', 'LEARNS', 'LEADS', 'BEHIND'], ...nodeRows]),
     table([['GROUP', 'LEADER', 'TERM', 'COMMIT', 'VOTERS', 'LEARNERS', 'WHOLE'], ...groupRows]),
     ...problemsOf(nodes, groups),
+    ...unreadyNodes(nodes).map((line) => `! ${line}`),
   ]
   return `${parts.join('\n\n')}\n`
 }

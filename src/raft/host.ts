@@ -60,7 +60,7 @@ export class RaftHost implements Component {
   readonly #refused: Counter
   readonly #rejections: RejectionReport
   /** Of the groups that have others than this node. */
-  readonly #initialMembers = new Map<GroupId, GroupMembers>()
+  readonly #initialMembers = new Map<GroupId, GroupMembers & { readonly onlyAtFirstStart: boolean }>()
   readonly #unawaited = new Set<GroupId>()
   /** Undefined on a node that has no others. */
   readonly #hub: PeerHub | undefined
@@ -107,7 +107,7 @@ export class RaftHost implements Component {
   }
 
   /** Only before `start`. The group can be used as soon as the host has started; a group that the log store does not know begins empty. */
-  createGroup({ id, machine, store, voters, learners = [], isAwaited = true }: CreateGroupOptions): RaftGroup {
+  createGroup({ id, machine, store, voters, learners = [], isAwaited = true, onlyAtFirstStart = false }: CreateGroupOptions): RaftGroup {
     assert(this.#phase === 'new', 'groups are created before the host starts')
     const lane = this.#laneOf(store)
     const hub = voters === undefined ? undefined : must(this.#hub, 'a group with other voters has a transport')
@@ -116,7 +116,7 @@ export class RaftHost implements Component {
     if (!isAwaited) this.#unawaited.add(id)
     hub?.add(group)
     if (voters !== undefined) {
-      this.#initialMembers.set(id, { voters, learners })
+      this.#initialMembers.set(id, { voters, learners, onlyAtFirstStart })
       this.#measure(group)
     }
     return group
@@ -192,6 +192,9 @@ export class RaftHost implements Component {
     const machineOf = (id: GroupId): StateMachine | undefined => this.#groups().find((group) => group.id === id)?.machine
     const installed = (await this.#hub?.recover(machineOf)) ?? new Map<GroupId, LogStart>()
     for (const lane of this.#lanes) await lane.open()
+    if (this.unclaimedGroups().length > 0)
+      for (const [id, members] of this.#initialMembers)
+        if (members.onlyAtFirstStart) this.#initialMembers.set(id, { ...members, voters: [] })
     await this.homes.findAll()
     for (const lane of this.#lanes) await this.#restore(lane, installed)
     await this.#hub?.start()

@@ -51,6 +51,8 @@ export interface RaftGroup {
   status(): GroupStatus
   /** Whether that replica takes entries as they come, and has those up to `index` on its disk. Only the leader knows; others say no. */
   follows(node: NodeId, index: LogIndex): boolean
+  /** Whether this replica leads, or has heard from its leader within the election timeout. A learner keeps `leader` when that node falls silent. */
+  readonly hearsLeader: boolean
   /** Whether this replica has never taken part in an election or heard from a leader. */
   readonly canBootstrap: boolean
   /**

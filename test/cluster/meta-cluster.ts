@@ -118,6 +118,7 @@ export class MetaCluster {
       for (const { group, leader, voters, votesMax } of (await Promise.all(engines.map((node) => cluster.status(node)))).flat())
         assert.ok(leader !== 0 && voters.length >= Math.min(votesMax, engines.length), `group ${group} has a leader and all its voters`)
     })
+    await cluster.mustCtl('wait')
     return cluster
   }
 
@@ -170,7 +171,7 @@ export class MetaCluster {
   }
 
   /** The same for a node that is not one of the founders, and knows no more than its own address and that of one member. */
-  async spawnJoiner(node: number, member: number, settings: readonly string[] = []): Promise<ServerProcess> {
+  async spawnJoiner(node: number, member: number, settings: readonly string[] = [], executable?: string): Promise<ServerProcess> {
     if (!this.#ports.has(node)) {
       const port = await freePort()
       this.#ports.set(node, port)
@@ -178,7 +179,7 @@ export class MetaCluster {
     }
     this.#meetOperator()
     const addresses = `${member}=${this.addressOf(member)},${node}=${this.addressOf(node)}`
-    return this.#spawn(node, [`meta_addrs=${addresses}`, 'join=true', ...settings])
+    return this.#spawn(node, [`meta_addrs=${addresses}`, 'join=true', ...settings], undefined, executable)
   }
 
   /** Starts a node that has no data and serves clients. It is given its id by the cluster. */

@@ -38,6 +38,7 @@ const FLAGS: readonly string[] = [
   '--meta',
   '--brokers',
   '--scaling',
+  '--fixed-roles',
   '--engine',
   '--archive',
   '--history',
@@ -57,6 +58,7 @@ interface Arguments {
   readonly brokers: boolean
   /** Only such clusters that an operator changes meanwhile. */
   readonly scales: boolean
+  readonly drawsRoles: boolean
   /** Only the stories of clusters with this in their names. */
   readonly story: string | undefined
   /** Only the engine, without brokers. */
@@ -89,7 +91,7 @@ async function main(): Promise<number> {
     process.stderr.write(
       [
         'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --archive | --history | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive] [--hash] [--minimize] [--tail LINES] [--reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -198,6 +200,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     topologies: flags.has('--topologies'),
     meta: flags.has('--meta'),
     brokers: flags.has('--brokers') || flags.has('--scaling') || story !== undefined,
+    drawsRoles: !flags.has('--fixed-roles'),
     scales: flags.has('--scaling'),
     story,
     engine: flags.has('--engine'),

@@ -53,7 +53,7 @@ export const SCHEMA = section('', {
   roles: list({
     default: ['meta', 'broker', 'engine'],
     values: ['meta', 'broker', 'engine'],
-    text: 'What this node does: metadata, client connections, storage of messages. All three in one process. Nodes of a cluster may have ["meta", "engine"], ["engine"], ["meta"], or ["broker"]: such a one has no data, and joins by itself.',
+    text: 'What this node does: metadata, client connections, storage of messages. All three in one process. Nodes of a cluster may have any combination. A node with ["broker"] alone has no data, and joins by itself.',
   }),
   dataPath: text({
     default: './data',

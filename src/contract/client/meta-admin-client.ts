@@ -30,7 +30,16 @@ export interface MetaMember {
   readonly programVersion: number
 }
 
+/** What a node reports about itself. */
+export interface NodeHealth {
+  readonly roles: readonly string[]
+  /** The reasons that /health/ready gives; empty when the node is ready. */
+  readonly unready: readonly string[]
+}
+
 export interface MetaMembers {
+  /** Of the node that answers. Absent from earlier releases. */
+  readonly health?: NodeHealth
   /** The version that the whole cluster runs at. */
   readonly clusterVersion: number
   /** By node id. */

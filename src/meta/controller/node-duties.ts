@@ -30,6 +30,8 @@ export interface Draining {
 
 /** The members of the cluster by the roles that they have reported. */
 export interface MemberRoles {
+  /** Nodes with replicas of the logs on disk: engines, and brokers that also have the meta role. */
+  readonly replicas: readonly NodeId[]
   readonly engines: readonly NodeId[]
   /** Engines that may vote in logs. */
   readonly eligible: readonly NodeId[]
@@ -59,6 +61,7 @@ export class NodeDuties implements Component, LeaderPlaces {
   readonly #drained: ClusterTable<Draining>
   /** Since when nodes count as dead here. */
   #deadSinceMs: ReadonlyMap<NodeId, number> = new Map()
+  #isLoaded = false
   readonly #rounds: Rounds
 
   constructor(ports: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, lives: NodeLives, view: DutiesView) {
@@ -73,12 +76,28 @@ export class NodeDuties implements Component, LeaderPlaces {
   async start(): Promise<void> {
     await this.#duties.follow(() => undefined)
     await this.#drained.follow(() => undefined)
+    this.#isLoaded = true
     await this.#round()
     this.#rounds.start()
   }
 
   async stop(): Promise<void> {
     this.#rounds.stop()
+  }
+
+  warnings(): readonly string[] {
+    const { self, roles, conf } = this.#view
+    if (roles.includes('meta') || !conf().voters.includes(self)) return []
+    return ['this node votes in the metadata without the role "meta", because it is a founder or was promoted: add "meta" to its roles']
+  }
+
+  /** Describes a cluster that has the nodes for more copies of each message, but runs engines on too few of them. */
+  engineShortage(): string | undefined {
+    const { voters, learners } = this.#view.conf()
+    const members = [...voters, ...learners].filter((node) => !isBrokerNode(node))
+    const engines = members.filter((node) => this.#has(node, 'engine')).length
+    if (engines === 0 || engines >= Math.min(WHOLE_MIN, members.length)) return undefined
+    return `the logs are under-replicated, with ${engines} of ${WHOLE_MIN} engines: add nodes with the role "engine"`
   }
 
   /** Nodes whose work goes to others, and why. */
@@ -111,8 +130,10 @@ export class NodeDuties implements Component, LeaderPlaces {
   memberRoles(): MemberRoles {
     const { voters, learners } = this.#view.conf()
     const hasReported = (node: NodeId): boolean => this.#duties.entries.has(String(node))
-    const engines = [...voters, ...learners].filter((node) => hasReported(node) && this.#has(node, 'engine'))
+    const replicas = [...voters, ...learners].filter((node) => hasReported(node) && hasLogs(this.rolesOf(node)))
+    const engines = replicas.filter((node) => this.#has(node, 'engine'))
     return {
+      replicas,
       engines,
       eligible: engines.filter((node) => this.#mayVote(node, voters)),
       unreported: voters.filter((node) => !hasReported(node)),
@@ -143,13 +164,15 @@ export class NodeDuties implements Component, LeaderPlaces {
     const wholeMin = Math.max(votesMax, WHOLE_MIN)
     const wanted = new Set([...candidates.slice(0, wholeMin), ...engines.slice(0, wholeMin)])
     const keepers = engines.filter((node) => wanted.has(node) || this.#duties.entries.get(String(node))?.keepsAll === true)
-    const others = engines.filter((node) => !keepers.includes(node))
-    return { candidates: staying.length < votesMax ? candidates : staying, followers, votesMax, keepers, others }
+    const others = followers.filter((node) => !isBrokerNode(node) && !keepers.includes(node))
+    const alwaysPartial = others.filter((node) => !engines.includes(node))
+    return { candidates: staying.length < votesMax ? candidates : staying, followers, votesMax, keepers, others, alwaysPartial }
   }
 
   #places(group: number): (Pick<GroupPlaces, 'candidates' | 'followers'> & { readonly engines: readonly NodeId[] }) | undefined {
     const { voters, learners, outgoing } = this.#view.conf()
-    if (voters.length === 0 || outgoing.length > 0) return undefined
+    // Before the roles are loaded, every member would count as an engine.
+    if (!this.#isLoaded || voters.length === 0 || outgoing.length > 0) return undefined
     const members = [...voters, ...learners]
     const engines = members.filter((node) => this.#has(node, 'engine'))
     const inOrder = (nodes: readonly NodeId[]): readonly NodeId[] => {

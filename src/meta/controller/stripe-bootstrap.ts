@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Starts the stripes that the founders of the cluster cannot host (D-020).
 //
-// A stripe normally begins with the nodes of meta_addrs as voters. When engines are no quorum of those, it can never elect a leader. One engine then claims the stripe in the
+// A stripe normally begins with the nodes of meta_addrs as voters. When too many of those are meta-only nodes, it can never elect a leader. One engine then claims the stripe in the
 // metadata and commits a configuration of engines to its own replica; all other replicas learn it from the log. A stripe has only one history because the claim is a
-// compare-and-set, and because an engine claims only after every other engine has reported an empty replica.
+// compare-and-set, and because an engine claims only after every other node with logs on disk has reported an empty replica.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
@@ -37,7 +37,11 @@ export class StripeBootstrap implements Component {
   readonly #records: SerialTable<StripeRecord>
   readonly #rounds: Rounds
 
-  constructor({ clock, logger }: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, options: StripeBootstrapOptions) {
+  constructor(
+    { clock, logger }: { readonly clock: Pick<Ports['clock'], 'after'>; readonly logger: Ports['logger'] },
+    tables: Pick<ClusterTables, 'serialTable'>,
+    options: StripeBootstrapOptions,
+  ) {
     this.#logger = logger.scope('controller')
     this.#options = options
     this.#records = tables.serialTable('stripeBootstrap', readRecord)
@@ -71,8 +75,8 @@ export class StripeBootstrap implements Component {
   async #bootstrapStranded(): Promise<void> {
     const { self, stripes, members, statusOf, votesMax } = this.#options
     if (!stripes.some((stripe) => this.#mayClaim(stripe))) return
-    const { engines, eligible } = members()
-    const others = await Promise.all(engines.filter((node) => node !== self).map(statusOf))
+    const { replicas, eligible } = members()
+    const others = await Promise.all(replicas.filter((node) => node !== self).map(statusOf))
     const claimed = stripes.filter((stripe) => this.#mayClaim(stripe) && others.every((groups) => hasEmptyReplica(groups, stripe.id)))
     if (claimed.length === 0 || !(await this.#record(claimed, { state: 'claimed', node: self })) || !this.#rounds.isRunning) return
     for (const stripe of claimed.filter(({ canBootstrap }) => canBootstrap)) {
@@ -85,13 +89,13 @@ export class StripeBootstrap implements Component {
   #mayClaim(stripe: Stripe): boolean {
     if (!stripe.canBootstrap || !this.#records.isComplete) return false
     const { self, members } = this.#options
-    const { engines, eligible, unreported } = members()
+    const { replicas, eligible, unreported } = members()
     // A founder that has not reported its roles may be an engine with a first entry of its own.
     if (unreported.length > 0 || !eligible.includes(self)) return false
     const { voters } = stripe.status().conf
-    if (voters.filter((node) => engines.includes(node)).length > voters.length / 2) return false
+    if (voters.filter((node) => replicas.includes(node)).length > voters.length / 2) return false
     const record = this.#records.entries.get(String(stripe.id))
-    return record === undefined || (record.state === 'claimed' && (record.node === self || !engines.includes(record.node)))
+    return record === undefined || (record.state === 'claimed' && (record.node === self || !replicas.includes(record.node)))
   }
 
   #record(stripes: readonly Stripe[], record: StripeRecord): Promise<boolean> {

@@ -66,12 +66,18 @@ export function decodeTransferLeadership(message: Buffer): TransferLeadershipReq
   return { group: fields.number(1), to: fields.number(2) }
 }
 
-export const encodeMembersReply = ({ clusterVersion, members }: MetaMembers): Buffer =>
-  new ProtoWriter().number(1, clusterVersion).messages(2, members, encodeMember).take()
+export const encodeMembersReply = ({ clusterVersion, members, health }: MetaMembers): Buffer =>
+  new ProtoWriter()
+    .number(1, clusterVersion)
+    .messages(2, members, encodeMember)
+    .messages(3, health?.roles ?? [], (role) => Buffer.from(role))
+    .messages(4, health?.unready ?? [], (reason) => Buffer.from(reason))
+    .take()
 
 export function decodeMembersReply(message: Buffer): MetaMembers {
   const fields = new ProtoFields(message)
-  return { clusterVersion: fields.number(1), members: fields.messages(2, decodeMember) }
+  const health = { roles: fields.messages(3, String), unready: fields.messages(4, String) }
+  return { clusterVersion: fields.number(1), members: fields.messages(2, decodeMember), ...(health.roles.length > 0 && { health }) }
 }
 
 export const encodeNumbersReply = (numbers: ReadonlyMap<string, number>): Buffer =>

@@ -304,6 +304,10 @@ export class RaftCore {
     return { kind: 'appended', index: this.#leadership.appendConf(change), term: this.term }
   }
 
+  get hearsLeader(): boolean {
+    return this.role === 'leader' || (this.leader !== NODE_NONE && !this.#election.isTimedOut)
+  }
+
   get canBootstrap(): boolean {
     return this.term <= BOOTSTRAP_TERM && this.applied === this.commit && !this.#candidacy.isRejoining
   }

@@ -141,6 +141,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return this.#requests.readIndex()
   }
 
+  get hearsLeader(): boolean {
+    return this.#core?.hearsLeader ?? false
+  }
+
   get canBootstrap(): boolean {
     return this.#core?.canBootstrap ?? false
   }

@@ -24,6 +24,8 @@ export interface GroupPlaces {
   /** Those who are to have all that the state machines keep, and those for whom the newest is enough. Without these lists all have everything. */
   readonly keepers?: readonly NodeId[]
   readonly others?: readonly NodeId[]
+  /** Those of `others` that will never be needed as full replicas, and so get no grace period. */
+  readonly alwaysPartial?: readonly NodeId[]
 }
 
 export interface MatchTarget extends GroupPlaces {
@@ -110,11 +112,11 @@ export class MemberMatch implements Component {
     const areKnown = this.#holdings.areKnown()
     const holdingOf = (node: NodeId): ReplicaHolding => (areKnown ? this.#holdings.of(id, node) : 'whole')
     const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && holdingOf(node) === 'whole')
-    const { keepers = [], others = [] } = places
-    const isSpare = (node: NodeId): boolean =>
-      group.follows(node, index) &&
+    const { keepers = [], others = [], alwaysPartial = [] } = places
+    const isPastGrace = (node: NodeId): boolean =>
       this.#ports.clock.monotonic() - (this.#spareSinceMs.get(`${id} ${node}`) ?? Number.POSITIVE_INFINITY) >=
-        (this.#options.spareAfterMs ?? SPARE_AFTER_MS)
+      (this.#options.spareAfterMs ?? SPARE_AFTER_MS)
+    const isSpare = (node: NodeId): boolean => group.follows(node, index) && (alwaysPartial.includes(node) || isPastGrace(node))
     const step = areKnown ? holdingTowards(conf, { keepers, others, holdingOf, isReady, isSpare }) : undefined
     const change = step === undefined ? changeTowards(conf, { ...places, leader, isReady }) : []
     if (step === undefined && change.length === 0) return

@@ -14,7 +14,7 @@ export interface ReplicatedGroup {
   readonly absent: readonly number[]
 }
 
-export function lookAtReplicas(alarms: Alarms, groups: () => readonly ReplicatedGroup[]): Look {
+export function lookAtReplicas(alarms: Alarms, groups: () => readonly ReplicatedGroup[], engineShortage?: () => string | undefined): Look {
   return () => {
     const all = groups()
     const leaderless = all.filter(({ leader }) => leader === 0)
@@ -24,7 +24,10 @@ export function lookAtReplicas(alarms: Alarms, groups: () => readonly Replicated
       ...(leaderless.length > 0 ? [`no majority of the nodes is reached for ${counted(leaderless)}`] : []),
       ...(short.length > 0 ? [`node ${nodes.join(', ')} does not answer or lags behind, so copies are missing of ${counted(short)}`] : []),
     ]
-    alarms.tell('replicas', problems.length === 0 ? undefined : `${problems.join('; ')}: start the nodes that are down, or replace them`)
+    alarms.tell(
+      'replicas',
+      problems.length === 0 ? engineShortage?.() : `${problems.join('; ')}: start the nodes that are down, or replace them`,
+    )
   }
 }
 

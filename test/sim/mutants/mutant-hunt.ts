@@ -37,7 +37,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   mqtt: ['--single'],
   meta: ['--meta'],
   engine: ['--engine'],
-  brokers: ['--brokers'],
+  brokers: ['--brokers', '--fixed-roles'],
   archive: ['--archive'],
 }
 

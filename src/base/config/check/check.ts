@@ -38,10 +38,8 @@ export const checkLists = (config: Config): readonly Conflict[] => [
 
 /** A node on its own does everything. One of several may leave something to the others. */
 function checkRoles({ roles, metaAddrs }: Config): readonly Conflict[] {
-  if (roles.length === 3) return []
-  if (metaAddrs.length === 0) return [{ path: 'roles', expected: 'all three roles, or some of them together with meta_addrs' }]
-  const isKnown = ROLES_OF_MEMBERS.some((some) => some.length === roles.length && some.every((role) => roles.includes(role)))
-  return isKnown ? [] : [{ path: 'roles', expected: 'all three roles, ["meta", "engine"], ["meta"], ["engine"] or ["broker"]' }]
+  if (roles.length === 3 || metaAddrs.length > 0) return []
+  return [{ path: 'roles', expected: 'all three roles, or some of them together with meta_addrs' }]
 }
 
 /** Where there are no clients, nobody needs processes for them. */
@@ -49,8 +47,6 @@ const checkWorkers = ({ roles, broker }: Config): readonly Conflict[] =>
   broker.workers === 1 || roles.includes('broker')
     ? []
     : [{ path: 'broker.workers', expected: '1, or "broker" among the roles: this node serves no clients' }]
-
-const ROLES_OF_MEMBERS: readonly Config['roles'][] = [['meta', 'engine'], ['meta'], ['engine'], ['broker']]
 
 /** A log that cannot hold one packet of the largest size would refuse it for ever, or drop it at once. */
 function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean): readonly Conflict[] {

@@ -4,7 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
-import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
+import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, NodeHealth, Standing } from '#contract/client/meta-admin-client'
 import * as wire from '../../wire/admin-wire.ts'
 
 /** What is administered: a Raft group, as far as that takes. */
@@ -50,6 +50,7 @@ export class AdminService implements MetaAdminClient {
   readonly #numbers: ReadonlyMap<string, number>
   readonly #logs: AdministeredLogs
   readonly #nodes: AdministeredNodes
+  readonly #health: (() => NodeHealth) | undefined
 
   /** `numbers`: what must be the same on all nodes, as this one has it. */
   constructor(
@@ -58,12 +59,14 @@ export class AdminService implements MetaAdminClient {
     numbers: ReadonlyMap<string, number>,
     logs = NO_LOGS,
     nodes = NO_NODES,
+    health?: () => NodeHealth,
   ) {
     this.#groups = new Map(groups.map((group) => [group.id, group]))
     this.#members = members
     this.#numbers = numbers
     this.#logs = logs
     this.#nodes = nodes
+    this.#health = health
   }
 
   async status(): Promise<readonly MetaGroupStatus[]> {
@@ -79,8 +82,8 @@ export class AdminService implements MetaAdminClient {
     await (log ?? this.#groupOf(group)).transferLeadership(to)
   }
 
-  members(): Promise<MetaMembers> {
-    return this.#members.members()
+  async members(): Promise<MetaMembers> {
+    return { ...(await this.#members.members()), ...(this.#health && { health: this.#health() }) }
   }
 
   async numbers(): Promise<ReadonlyMap<string, number>> {

@@ -28,6 +28,7 @@ import { type BrokerProgram, composeBrokerNode, portOf } from './broker-program.
 import { DatalessBrokers } from './dataless-brokers.ts'
 import { HoldingChecker } from './holding-checker.ts'
 import { Moves } from './moves.ts'
+import { rolesOf } from './role-layout.ts'
 
 export type BrokerNode = ClusterNode<BrokerProgram>
 
@@ -77,7 +78,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const isLeaving = (id: NodeId): boolean => isBrokerNode(id) || this.#removed.has(id)
     const surroundings = { world, peers: this.peers, network, log, probe, isLeaving }
     this.#createNode = (id) => this.#create(id, surroundings, realtimeOffsetMs)
-    this.#nodes = Array.from({ length: configuration.voters }, (_, at) => this.#createNode(at + 1))
+    this.#nodes = Array.from({ length: configuration.layout?.length ?? configuration.voters }, (_, at) => this.#createNode(at + 1))
     this.#brokers = new DatalessBrokers(world, world.random.stream('brokers'), {
       count: configuration.brokers,
       admit: () => this.#operator().admitBroker('broker:1228'),
@@ -91,7 +92,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
         drain: (node, isDrained) => this.#operator().drain(node, isDrained),
       })
     const scales = configuration.scaling !== undefined
-    this.holdings = configuration.moves || scales ? new HoldingChecker(world, () => this.#nodes, scales ? 2 : 1) : undefined
+    this.holdings = configuration.moves || scales ? new HoldingChecker(world, () => this.#nodes) : undefined
     new Supervisor(
       world,
       this.#random,
@@ -124,7 +125,12 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   /** Nodes that clients connect to, and whose process runs. */
   servers(): readonly BrokerNode[] {
-    return this.configuration.votersServe ? [...this.running(), ...this.#brokers.running] : this.#brokers.running
+    return [...this.withRole('broker').filter(({ alive }) => alive), ...this.#brokers.running]
+  }
+
+  /** Among the nodes with data. */
+  withRole(role: string): readonly BrokerNode[] {
+    return this.#nodes.filter(({ id }) => rolesOf(id, this.configuration).includes(role))
   }
 
   running(): readonly BrokerNode[] {
@@ -185,6 +191,8 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const isFree = (from: NodeId, to: NodeId): boolean => this.peers.passes(from, to) && this.peers.extraDelayMs(from, to) === 0
     const serving = this.#nodes.filter((one) => one.serving)
     if (serving.length * 2 <= this.#nodes.length || ![...serving, ...this.#servingBrokers()].some(({ id }) => id === node)) return true
+    const metas = this.withRole('meta')
+    if (metas.filter((one) => one.serving).length * 2 <= metas.length) return true
     return serving.some(({ id }) => !isFree(id, node) || !isFree(node, id))
   }
 

@@ -25,6 +25,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly brokers: number
   /** Without it only those without data do. */
   readonly votersServe: boolean
+  /** The roles of nodes 1, 2, ..., in place of `votersServe`. The first `voters` of them are the founders, and the others join. */
+  readonly layout?: readonly (readonly string[])[]
   /** There are more nodes than replicas of a log, and these move between them. */
   readonly moves: boolean
   /** Absent where the nodes that keep data stay the same. */

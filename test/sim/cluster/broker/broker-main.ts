@@ -17,22 +17,24 @@ export interface BrokerArguments extends ClusterArguments {
   readonly story: string | undefined
   /** Runs in which an operator changes the cluster, and no stories. */
   readonly scales: boolean
+  readonly drawsRoles: boolean
 }
 
 /** The exit code of the command. */
 export async function runBrokerClusters(given: BrokerArguments): Promise<number> {
-  const { from, count, hash, minimize, brief, tailLines, story: named, scales } = given
+  const { from, count, hash, minimize, brief, tailLines, story: named, scales, drawsRoles } = given
   if (named !== undefined) return playStories(named, given)
   const totals = { events: 0, published: 0, deliveries: 0, stored: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
   for (let seed = from; seed < from + count; seed++) {
+    const options = { seed, scales, drawsRoles }
     let result: BrokerResult
     try {
-      result = await new BrokerSimulation({ seed, scales }).run()
+      result = await new BrokerSimulation(options).run()
     } catch (error) {
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-      else await tell(minimize ? await smallest({ seed, scales }, error) : { seed, scales }, tailLines, error)
+      else await tell(minimize ? await smallest(options, error) : options, tailLines, error)
       return 1
     }
     const story = scales ? undefined : storyOf(seed)
@@ -98,7 +100,7 @@ const tell = (options: BrokerOptions, tailLines: number, error: unknown): Promis
   explain(error, {
     again: new BrokerSimulation({ ...options, recording: true }),
     name: `cluster of brokers ${options.seed}`,
-    repeat: `${options.scales === true ? '--scaling' : '--brokers'} --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
+    repeat: `${options.scales === true ? '--scaling' : '--brokers'}${options.drawsRoles === true ? '' : ' --fixed-roles'} --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
     tailLines,
     sameBy: kindOf,
   })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node that has all roles and is one of several: production's composition, on a simulated transport and simulated calls.
+// A node of a cluster: production's composition, on a simulated transport and simulated calls.
+import { must } from '#base/assert'
 import { BROKER_NODES_FROM, isBrokerNode } from '#base/broker-node'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -15,8 +16,11 @@ import { SimFailure } from '../../world/world.ts'
 import type { Program } from '../cluster-node.ts'
 import { addressOf, clusterParts, type MeetingWorld } from '../meta/meta-program.ts'
 import type { BrokerConfiguration } from './broker-configuration.ts'
+import { rolesOf } from './role-layout.ts'
 
 export interface BrokerProgram extends Program {
+  /** False on a meta-only node, where `engine` throws. */
+  readonly hasLogs: boolean
   readonly engine: EngineService
   readonly host: RaftHost
 }
@@ -32,8 +36,8 @@ const FIRST_BROKER_PORT = 20_000
 export const portOf = (node: NodeId): number => (isBrokerNode(node) ? FIRST_BROKER_PORT + node - BROKER_NODES_FROM : FIRST_PORT + node)
 
 /** Those that a node shares with others: a log in memory is a group of one node. */
-export const sharedGroupsOf = ({ engine, host }: BrokerProgram): readonly GroupStatus[] =>
-  host.groups().filter(({ id }) => id < GROUP.log || engine.describe(id - GROUP.log)?.storage !== 'memory')
+export const sharedGroupsOf = (program: BrokerProgram): readonly GroupStatus[] =>
+  program.host.groups().filter(({ id }) => id < GROUP.log || program.engine.describe(id - GROUP.log)?.storage !== 'memory')
 
 export function composeBrokerNode(life: Life, ports: Ports, configuration: BrokerConfiguration, world: MeetingWorld): BrokerProgram {
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
@@ -52,21 +56,27 @@ export function composeBrokerNode(life: Life, ports: Ports, configuration: Broke
   )
   const engine = components.find((component) => component instanceof EngineService)
   const host = components.find((component) => component instanceof RaftHost)
-  if (engine === undefined || host === undefined) throw new SimFailure('a node with all roles has an engine')
-  return { components, engine, host }
+  return {
+    components,
+    host: must(host, 'every node runs Raft'),
+    hasLogs: engine !== undefined,
+    get engine() {
+      return must(engine, 'only brokers and engines are asked for logs')
+    },
+  }
 }
 
-function configOf(node: NodeId, { voters, votersServe, host, settings, scaling }: BrokerConfiguration): Config {
+function configOf(node: NodeId, configuration: BrokerConfiguration): Config {
+  const { voters, host, settings } = configuration
   const isBroker = isBrokerNode(node)
   const joins = !isBroker && node > voters
   const known = [...Array.from({ length: voters }, (_, at) => at + 1), ...(joins ? [node] : [])]
   const addresses = known.map((id) => `${id}=${addressOf(id)}`).join(',')
-  const roles = joins && scaling?.replaces === false ? 'engine' : 'meta,engine'
   const outcome = loadConfig({
     settings: [
       ...settings,
-      isBroker ? 'roles=broker' : `node_id=${node}`,
-      ...(isBroker || votersServe ? [] : [`roles=${roles}`]),
+      `roles=${rolesOf(node, configuration).join()}`,
+      ...(isBroker ? [] : [`node_id=${node}`]),
       ...(joins ? ['join=true'] : []),
       `meta_addrs={${addresses}}`,
       `meta.heartbeat_interval=${host.tickMs}ms`,

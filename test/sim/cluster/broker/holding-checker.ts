@@ -12,17 +12,16 @@ type BrokerNode = ClusterNode<BrokerProgram>
 export class HoldingChecker {
   readonly #world: World
   readonly #nodes: () => readonly BrokerNode[]
-  readonly #votersMin: number
+  /** Each stored log has so many voters at all times, on machines that are not switched off for good. */
+  votersMin = 1
   /** Replicas that were seen without all records, by group and node. */
   readonly #partial = new Set<string>()
   /** Of these, those that were seen with all of them later. */
   readonly #filled = new Set<string>()
 
-  /** `votersMin`: each stored log has so many voters at all times, on machines that are not switched off for good. */
-  constructor(world: World, nodes: () => readonly BrokerNode[], votersMin: number) {
+  constructor(world: World, nodes: () => readonly BrokerNode[]) {
     this.#world = world
     this.#nodes = nodes
-    this.#votersMin = votersMin
     this.#lookLater()
   }
 
@@ -51,7 +50,7 @@ export class HoldingChecker {
         throw new SimFailure(`node ${node} votes in group ${group} and does not have all of its records`)
       if (leader !== node) continue
       const voters = this.#nodes().filter(({ id, ruined }) => !ruined && conf.voters.includes(id))
-      if (voters.length < this.#votersMin)
+      if (voters.length < this.votersMin)
         throw new SimFailure(`node ${node} leads group ${group}, of whose voters ${conf.voters} only ${voters.length} are left`)
     }
   }

@@ -25,10 +25,10 @@ export class ScalingOperator {
   constructor(cluster: BrokerCluster, random: SimRandom, { replaces, reachesLimit }: Scaling) {
     this.#cluster = cluster
     this.#random = random
-    const founders = [...cluster.nodes()]
-    const replaced = replaces ? random.pick(founders) : undefined
+    if (cluster.holdings !== undefined) cluster.holdings.votersMin = 2
+    const replaced = replaces ? random.pick(cluster.nodes()) : undefined
     this.#begin('nodes', () => this.#changeNodes(replaced))
-    if (reachesLimit) this.#begin('disk', () => this.#fillDisk(founders.filter((node) => node !== replaced)))
+    if (reachesLimit) this.#begin('disk', () => this.#fillDisk(cluster.withRole('engine').filter((node) => node !== replaced)))
   }
 
   /** What it waits for, as sentences. */

@@ -148,15 +148,12 @@ describe('configuration: relations between keys', () => {
     loaded({ settings: ['mqtt.max_packet_size=256MiB', 'engine.memory_bytes=256MiB'] })
   })
 
-  it('a node on its own has all roles, and one of several those that go together', () => {
+  it('a node on its own has all roles, and a member of a cluster any of them', () => {
     assert.match(refused({ settings: ['roles=meta'] }).join(), /^--set: roles = \["meta"\]: expected all three roles/)
     assert.deepEqual(loaded({ settings: ['roles=meta', 'meta_addrs=1=127.0.0.1:1228,2=127.0.0.1:1229'] }).roles, ['meta'])
     assert.deepEqual(loaded({ settings: ['meta_addrs=1=127.0.0.1:1228'] }).roles, ['meta', 'broker', 'engine'])
-    const part = ['roles=meta,broker', 'meta_addrs=1=127.0.0.1:1228']
-    assert.match(
-      refused({ settings: part }).join(),
-      /roles = .*: expected all three roles, \["meta", "engine"\], \["meta"\], \["engine"\] or \["broker"\]/,
-    )
+    for (const pair of ['meta,broker', 'meta,engine', 'broker,engine'])
+      assert.equal(loaded({ settings: [`roles=${pair}`, 'meta_addrs=1=127.0.0.1:1228'] }).roles.join(), pair)
     assert.deepEqual(loaded({ settings: ['roles=broker', 'meta_addrs=1=127.0.0.1:1228'] }).roles, ['broker'], 'it needs no node_id')
   })
 })
