@@ -46,7 +46,7 @@ export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [-
   remove NODE [--lose-messages] take a node, running or lost, out of every group; its id is never used again. Of a lost one, messages with replicas = 1 are
                                 given up with --lose-messages
   drain NODE [--undo]           let other nodes take over its votes in the logs and all that it leads, before it is removed or for as long as you like
-  wait                          return when every replica has caught up: then the next node may be restarted
+  wait                          return when every node is ready and has caught up: then the next node may be restarted
   transfer NODE [--group ID]    let a node lead every group, or one
 
   --config FILE, --set          meta_addrs, cluster_name, node_id, and secret or certificates in [cluster], as a node of the cluster has them

@@ -2,7 +2,6 @@
 // A cluster of real processes that share metadata, a client of its key-value store, and histories of what several clients saw.
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'
-import { setTimeout as pause } from 'node:timers/promises'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvClient } from '#contract/client/kv-client'
@@ -11,7 +10,7 @@ import { ClusterKvClient, RpcAdminClient, RpcKvClient } from '#meta'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { createOperatorClient, type OperatorClient } from '#server'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
-import { eventually } from './eventually.ts'
+import { eventually, until } from './eventually.ts'
 import { pretending, type Release } from './release.ts'
 import { freePort, ServerProcess, type TestLife, temporaryDirectory } from './server-process.ts'
 
@@ -273,13 +272,16 @@ export class MetaCluster {
 
   /** Who leads the metadata group, as one of the nodes that answer knows. */
   async leader(among: readonly number[] = this.nodes): Promise<number> {
-    for (;;) {
-      for (const node of among) {
-        const leader = await this.#leaderKnownTo(node)
-        if (leader !== undefined && among.includes(leader)) return leader
-      }
-      await pause(10)
-    }
+    return await until(
+      async () => {
+        for (const node of among) {
+          const leader = await this.#leaderKnownTo(node)
+          if (leader !== undefined && among.includes(leader)) return leader
+        }
+        return undefined
+      },
+      { what: 'a leader of the metadata' },
+    )
   }
 
   async #leaderKnownTo(node: number): Promise<number | undefined> {
