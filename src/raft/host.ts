@@ -297,9 +297,13 @@ export class RaftHost implements Component {
     await Promise.all(this.#lanes.map((lane) => lane.close()))
   }
 
+  /** The text of the alarm `divergence` while it is raised. */
+  get divergence(): string | undefined {
+    return this.#rejections.problem
+  }
+
   unready(): string | undefined {
-    const { problem } = this.#rejections
-    if (problem !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return problem
+    if (this.divergence !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return this.divergence
     if (this.#phase !== 'running') return `raft is ${this.#phase}`
     const leaderless = this.#awaited().filter(({ id, leader }) => leader === NODE_NONE && !this.#late.isChanging(id))
     return leaderless.length === 0 ? undefined : `no leader is known for raft groups ${leaderless.map(({ id }) => id).join(', ')}`

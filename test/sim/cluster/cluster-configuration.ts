@@ -79,6 +79,8 @@ export interface ClusterConfiguration {
   readonly turnMsMax: number
   /** Nodes look at each other's identity (R35). Only where disks are lost under their old identity: it costs writes of its own. */
   readonly identified: boolean
+  /** Register nodes restrict their votes after a torn tail, as whole nodes always do. Off under random faults, where it would hide bugs in elections. */
+  readonly guardsVotes?: boolean
   readonly workload: ClusterWorkload
   readonly faults: FaultPeriods
 }

@@ -55,6 +55,18 @@ export interface DataCopy {
   readonly stored: SortedMap
 }
 
+/** Less than the header of a frame. */
+const PARTIAL_FRAME_BYTES = 10
+
+/** The data as if each log had been truncated within the first frame that was written after the copy. */
+export function withTornTails({ disk, stored }: DataCopy): DataCopy {
+  const torn = disk.clone()
+  const logFiles = torn.paths().filter((path) => path.endsWith('.log'))
+  const newest = new Map(logFiles.sort().map((path) => [path.slice(0, path.lastIndexOf('/')), path]))
+  for (const path of newest.values()) torn.resize(path, torn.bytes(path).length + PARTIAL_FRAME_BYTES)
+  return { disk: torn, stored }
+}
+
 /** 'crash' takes the power too; 'exit' is by its own decision, after a fault that was injected. */
 export type NodeEnding = 'kill' | 'crash' | 'exit' | 'stop'
 

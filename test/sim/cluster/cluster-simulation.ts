@@ -245,6 +245,7 @@ function storyConfiguration(drawn: ClusterConfiguration, story: Story): ClusterC
   return {
     ...calmed,
     identified: story.identified,
+    guardsVotes: true,
     host: { ...drawn.host, ...SMALL_LOG, tickMs: 100, timing: { electionTicks: 10, heartbeatTicks: 1 } },
     machine: { kv: times, disk: times },
     peers: { ...calmed.peers, delayMsMean: 1, reconnectMs: 10, snapshot: { ...calmed.peers.snapshot, chunkMs: 1_000 } },

@@ -12,12 +12,18 @@ export interface LogObserver {
 export class ObservedLogStore implements LogStore {
   readonly #store: LogStore
   readonly #observer: LogObserver
+  readonly #reportsTornTail: boolean
   /** Written and not yet synced: they are durable with the next sync. */
   #unsynced: GroupWrite[] = []
 
-  constructor(store: LogStore, observer: LogObserver) {
+  constructor(store: LogStore, observer: LogObserver, reportsTornTail = false) {
+    this.#reportsTornTail = reportsTornTail
     this.#store = store
     this.#observer = observer
+  }
+
+  get tornTail(): LogStore['tornTail'] {
+    return this.#reportsTornTail ? this.#store.tornTail : undefined
   }
 
   async open(): Promise<readonly RecoveredGroup[]> {

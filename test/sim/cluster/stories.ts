@@ -4,8 +4,10 @@
 // is cut off. B and X are a majority, and if X gave B its vote, what was acknowledged would be lost.
 import { must } from '#base/assert'
 import type { NodeId } from '#raft'
+import { GRACE_TIMEOUTS } from '../../../src/raft/core/vote/vote-guard.ts'
 import type { Cluster, RegisterNode } from './cluster.ts'
-import type { DataCopy } from './cluster-node.ts'
+import { type DataCopy, withTornTails } from './cluster-node.ts'
+import { LivenessBroken } from './liveness.ts'
 
 /** What a story can do beside what the cluster offers. */
 export interface Stage {
@@ -86,7 +88,64 @@ export const STORIES: readonly Story[] = [
       await tempt(stage, cast)
     },
   },
+  {
+    name: 'an empty disk under the old identity, told by the leader',
+    voters: 3,
+    identified: false,
+    play: async (stage) => {
+      const cast = await begin(stage)
+      comeBack(stage, cast, undefined)
+      await stage.until('the empty node has ended', () => cast.x.ruined)
+      await tempt(stage, cast)
+    },
+  },
+  {
+    name: 'a truncated log and a lagging node start before the node that has everything',
+    voters: 3,
+    identified: false,
+    play: async (stage) => {
+      const cast = await begin(stage)
+      const { cluster } = stage
+      cluster.freeze([cast.a.id])
+      cast.a.kill()
+      comeBack(stage, cast, withTornTails(cast.copy))
+      cluster.heal()
+      stage.ask([cast.b.id, cast.x.id])
+      await stage.runFor((stage.electionMs * GRACE_TIMEOUTS) / 2)
+      cast.a.start()
+      cluster.thaw()
+      await stage.served()
+      await stage.until('the truncated node is resynchronized', () => cast.x.serving)
+    },
+  },
+  {
+    name: 'all nodes return with torn tails and elect without a grace period; then all but one, and elect after it',
+    voters: 5,
+    identified: false,
+    play: async (stage) => {
+      const { cluster } = stage
+      restartTorn(cluster, cluster.nodes())
+      await stage.runFor((stage.electionMs * GRACE_TIMEOUTS) / 2)
+      const leader = cluster.leader()
+      if (leader === undefined) throw new LivenessBroken('all voters are back, and none is elected')
+      await stage.served()
+      cluster.freeze([leader.id])
+      leader.kill()
+      restartTorn(cluster, cluster.running())
+      await stage.served()
+      cluster.thaw()
+    },
+  },
 ]
+
+/** The nodes die in the middle of a write, and lose nothing else. */
+function restartTorn(cluster: Cluster, nodes: readonly RegisterNode[]): void {
+  for (const node of nodes) {
+    node.kill()
+    cluster.turnBack(node, withTornTails(node.copyData()))
+    node.start()
+  }
+}
 
 interface Cast {
   readonly a: RegisterNode

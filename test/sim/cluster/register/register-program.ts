@@ -26,13 +26,13 @@ export function composeRegisters(
   voters: readonly NodeId[],
   given: Ports,
   transport: PeerTransport,
-  { host: { segmentBytes, ...settings }, identified }: Pick<ClusterConfiguration, 'host' | 'identified'>,
+  { host: { segmentBytes, ...settings }, identified, guardsVotes }: Pick<ClusterConfiguration, 'host' | 'identified' | 'guardsVotes'>,
   observers: RegisterObservers,
 ): RegisterProgram {
   const ports = { ...given, disk: new PatientDisk(given.disk, given.clock, async () => {}) }
   const files = new FileLogStore(ports.disk, ports.clock, { directory: 'wal', segmentBytes })
   const windowBytesMax = settings.uncommittedBytesMax * 2
-  const stores = { durable: new ObservedLogStore(files, observers.log) }
+  const stores = { durable: new ObservedLogStore(files, observers.log, guardsVotes) }
   const guard = identified ? new IdentifiedTransport(node, ports, transport) : undefined
   const host = new RaftHost(ports, stores, { nodeId: node, windowBytesMax, ...settings }, guard ?? transport)
   const machine = new RegisterMachine(ports.kv, observers.machine)

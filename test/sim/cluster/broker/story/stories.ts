@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All stories of clusters that serve MQTT clients.
+import { DISK_STORIES } from './disk-stories.ts'
 import { LATE_STORIES } from './late-stories.ts'
 import { LOG_STORIES } from './log-stories.ts'
 import { NODE_STORIES } from './node-stories.ts'
@@ -17,4 +18,5 @@ export const BROKER_STORIES: readonly BrokerStory[] = [
   ...LATE_STORIES,
   ...WILL_STORIES,
   ...SHARE_STORIES,
+  ...DISK_STORIES,
 ]

@@ -34,6 +34,7 @@ export class StorySimulation {
     this.#story = story
     this.configuration = settled(drawBrokerConfiguration(world.random.stream('broker configuration')), story)
     this.log = new LogCollector(world)
+    this.log.allowsSecondHistory = story.allowsSecondHistory ?? false
     this.#network = new SimNetwork(world, world.random.stream('network'), this.configuration.network)
     const probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     const cluster = new BrokerCluster(world, this.configuration, this.#network, this.log, probe)

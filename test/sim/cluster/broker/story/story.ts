@@ -13,6 +13,8 @@ export interface BrokerStory {
   readonly nodes?: number
   /** Nodes look at each other's identity. */
   readonly identified?: boolean
+  /** The story destroys all evidence of a stale disk, so nodes may report conflicting histories. */
+  readonly allowsSecondHistory?: boolean
   /** Afterwards all is healed, and what is owed to the players must arrive. */
   readonly play: (stage: Stage) => Promise<void>
 }
