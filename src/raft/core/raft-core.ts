@@ -212,6 +212,8 @@ export class RaftCore {
     if (message.kind === 'logLost') return message.index > this.commit ? this.#onLossClaimed(message.index) : undefined
     if (message.term < this.term) return undefined
     if (message.kind === 'heartbeatRequest' && this.#follower.lacksCommit(message)) return this.#onLossClaimed(message.commit)
+    // An excluded follower hears no leader and keeps asking for votes, which keeps the alarm raised.
+    if (message.kind === 'preVoteRequest' && this.#replication.progress(message.from)?.isConflicting === true) return 'conflictingFollower'
     if (message.kind !== 'appendResponse' || message.rejected || message.index <= this.lastIndex) return undefined
     if (this.role !== 'leader' || message.term !== this.term) return undefined
     this.#replication.excludeConflicting(message.from)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { CONFLICTING_ENTRY } from '#raft'
 import { isPlatformError } from '../../../src/base/error.ts'
 import { ERROR_CODES } from '../../../src/base/error-code.ts'
 import { RecordingMachine } from './fakes.ts'
@@ -145,6 +146,19 @@ test('a follower whose state is not that of its leader stays up, leaves the grou
   assert.equal(followers[1].machine.commands.includes('later'), false)
   assert.deepEqual([leader.crashes, followers[0].crashes, followers[1].crashes], [[], [], []])
   await followers[1].host.stop()
+})
+
+test('a follower whose state machine refuses an entry stays up and applies nothing more', async () => {
+  const { trio, leader, followers } = await startTrio()
+  propose(leader, 'a')
+  await allApplied(trio, 'a')
+  const { machine, host, group, crashes } = followers[1]
+  const { applied } = group
+  machine.apply = () => [CONFLICTING_ENTRY]
+  propose(leader, 'b')
+  await trio.until(() => host.divergence !== undefined && followers[0].machine.commands.includes('b'))
+  assert.deepEqual([group.applied, group.leader, crashes], [applied, 0, []])
+  await host.stop()
 })
 
 test('a new node is a learner first, is promoted, and may then be the majority together with one other', async () => {

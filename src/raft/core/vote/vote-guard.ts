@@ -21,6 +21,7 @@ export class VoteGuard {
     this.#graceTicks = GRACE_TIMEOUTS * electionTicks
   }
 
+  /** Until the replica has caught up with a leader, or the grace period is over. */
   get isArmed(): boolean {
     return this.#remainingTicks > 0
   }

@@ -42,7 +42,9 @@ class Group {
     this.random = new SimRandom(seed)
     this.#rejections = rejections
     for (const node of NODES) this.#start(node, emptyDisk(NODES))
-    while (NODES.some((node) => this.member(node).up.commit === 0)) this.round()
+    // Only a process that has caught up can know that its own disk is intact.
+    this.member(HEALTHY).up.campaign()
+    while (!this.member(HEALTHY).up.servesTerm) this.round()
   }
 
   member(node: NodeId): Member {

@@ -50,20 +50,22 @@ export const DISK_STORIES: readonly BrokerStory[] = [
     host: { walBytesMax: 1 << 29 },
     play: async (stage) => {
       const { healthy, lagging, odd } = drawCast(stage)
-      await publishAt(stage, healthy, 'shared')
+      const isFirstLonger = stage.random.chance(0.6)
+      await publishAt(stage, healthy, 'shared', 20)
       // If the lagging node misses the next election, both histories use the same terms.
       if (stage.random.chance(0.5)) await keepDown(stage, lagging)
       const copy = await copyOf(stage, odd)
       await stage.until('the copied node is back', () => odd.serving)
       await keepDown(stage, lagging)
-      await publishAt(stage, healthy, 'first')
+      await publishAt(stage, healthy, 'first', isFirstLonger ? 150 : 30)
       await keepDown(stage, healthy)
       await replaceDisk(stage, odd, copy)
-      await publishAt(stage, lagging, 'second')
+      await publishAt(stage, lagging, 'second', isFirstLonger ? 10 : 80)
       await stage.act(() => healthy.start())
       await stage.runFor(ELECTIONS_MS)
       const isReported = stage.cluster.nodes().some(({ program }) => program?.host.divergence !== undefined)
-      if (!isReported) throw new StoryFailure(`no node reports the conflict\n  ${stage.cluster.describe()}`)
+      // A shorter history with the same terms can pass for a prefix of the second (docs/cluster-data-loss.md). It must not crash its node either.
+      if (isFirstLonger && !isReported) throw new StoryFailure(`no node reports the conflict\n  ${stage.cluster.describe()}`)
       // The operator keeps the second history, and restarts its nodes in case they were quarantined.
       await stage.act(() => {
         healthy.ruin()
@@ -89,10 +91,9 @@ async function startTraffic(stage: Stage, node: BrokerNode): Promise<void> {
 }
 
 /** Some messages are acknowledged that no subscriber is owed. */
-async function publishAt(stage: Stage, node: BrokerNode, client: string): Promise<void> {
+async function publishAt(stage: Stage, node: BrokerNode, client: string, count: number): Promise<void> {
   const at = (): number => (node.ruined ? stage.random.pick(stage.others(node)) : node).id
   const source = stage.player(client, { topics: TOPICS, qos: [1], everyMs: 50 }, { at, sessionExpirySeconds: 0 })
-  const count = stage.random.range(20, 80)
   await stage.until('messages are published', () => source.published >= count)
   source.silence()
   await stage.until('they are acknowledged', () => source.client.backlog === 0)

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Impossible input from another node is an error of its stream or call, or a refused entry, and never an assertion.
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { asOneBuffer } from '#base/binary/gathered'
+import { ERROR_CODES } from '#base/error-code'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import type { RecordBatch } from '#contract/record/record-batch'
+import { CONFLICTING_ENTRY, type Entry } from '#raft'
+import { decodeAnswers, decodeRequest, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
+import { decodeFences } from '../../../../src/engine/cluster/fences.ts'
+import { decodeBatches, decodeKeyRequest } from '../../../../src/engine/cluster/read-wire.ts'
+import { loneStripe } from '../log/lone-stripe.ts'
+
+const DAMAGED = { code: ERROR_CODES.dataDamaged }
+
+function batchAt(position: number): RecordBatch {
+  const builder = new RecordBatchBuilder()
+  builder.append(builder.topic('a/b'), 1, 7, 0, -1, Buffer.alloc(0), Buffer.from('x'), 0, 1)
+  const batch = builder.build()
+  batch.stamp(position, 1_000, 1)
+  return batch.seal()
+}
+
+it('numbers beyond the safe integers are refused when they are decoded', () => {
+  for (const at of [4, 12, 20]) {
+    const request = asOneBuffer(encodeRequest(3, { boot: 4, number: 6, lowest: 5 }, batchAt(0)))
+    assert.throws(() => decodeRequest(request.fill(0xff, at, at + 8)), DAMAGED)
+  }
+  assert.throws(() => decodeAnswers(Buffer.alloc(21).fill(0xff, 13)), DAMAGED)
+  assert.throws(() => decodeFences(Buffer.alloc(16, 0xff)), DAMAGED)
+})
+
+it('JSON of the wrong shape is refused', () => {
+  assert.throws(() => decodeKeyRequest(Buffer.from('null')), DAMAGED)
+  for (const head of ['null', '{}', '{"sizes":["1"]}'])
+    assert.throws(() => decodeBatches(Buffer.concat([Buffer.of(0, 0, 0, head.length), Buffer.from(head)])), DAMAGED)
+})
+
+it('a batch of another history is not applied, nor is anything after it', async () => {
+  const { machine } = loneStripe({ storage: 'rocksdb' })
+  await machine.open()
+  const entries = [0, 5, 1].map((position, at): Entry => ({ index: at + 1, term: 1, kind: 'normal', data: batchAt(position).bytes }))
+  assert.deepEqual(await machine.apply(entries), [undefined, CONFLICTING_ENTRY])
+  assert.deepEqual([machine.end, await machine.persist()], [1, 1])
+})
