@@ -23,13 +23,13 @@ export async function openClusterGrpc(ports: RealPorts, config: Config): Promise
   const { clusterName, nodeId } = config
   const address = config.metaAddrs.find(({ node }) => node === nodeId)?.address ?? joinAddress(config.nodeIp, config.grpcPort)
   const self = { clusterName, nodeId, diskId: ports.identity.diskId, bootEpoch: book.bootEpoch, address, numbers: sharedNumbersOf(config) }
-  const { server, transport, client, joins } = createClusterGrpc(ports, self, book, {
+  const { server, transport, client, joins, relays } = createClusterGrpc(ports, self, book, {
     host: config.nodeIp,
     port: config.grpcPort,
     ...(await linkOptions(ports.files, config)),
     readTls: () => readTls(ports.files, config),
   })
-  return { server, transport, client, joins, book, bootEpoch: book.bootEpoch }
+  return { server, transport, client, joins, relays, book, bootEpoch: book.bootEpoch }
 }
 
 /** How connections between nodes are protected, bounded and read. Rejects as `openClusterGrpc` does. */

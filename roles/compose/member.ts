@@ -52,6 +52,8 @@ export interface ClusterParts {
   readonly client: RpcClient
   /** Lets new nodes in that have a join token; absent where nobody has one. */
   readonly joins?: Pick<JoinOffice, 'open'>
+  /** The relay of each peer that is not reached directly. */
+  readonly relays?: () => ReadonlyMap<number, number>
   /** Larger at every start of this node. */
   readonly bootEpoch: number
   /** Keeps the addresses of the members. Without one a node that starts knows those of its configuration. */
@@ -95,7 +97,7 @@ export function composeMember(
   const members = (): readonly number[] => membersOf(metadata.group)
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
-  const standing = composeController(ports, service, metadata.group, directory, { self: nodeId, others, server, client })
+  const standing = composeController(ports, config, service, metadata.group, directory, { self: nodeId, others, server, client })
   const leader = (): number => metadata.group.status().leader
   const time = new TimeCouncil(clock, ports.logger, { server, client }, { self: nodeId, leader, others })
   const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
@@ -126,7 +128,7 @@ export function composeMember(
   // It goes on while the host waits for others.
   const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, standing })
   const shown = viewOf(view, host, messaging.connections)
-  const health = composeHealth(ports, config, alarms, nodes, { ...shown, engineShortage: placement.engineShortage }, host)
+  const health = composeHealth(ports, config, alarms, nodes, { ...shown, engineShortage: placement.engineShortage }, host, cluster.relays)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
@@ -230,6 +232,7 @@ const handingOver = (host: RaftHost): Component => ({ name: 'hand-over', start: 
 /** The part that knows which brokers live. */
 function composeController(
   ports: Ports,
+  config: Config,
   { tables, members }: MetaService,
   metadata: RaftGroup,
   directory: MemberDirectory,
@@ -239,11 +242,12 @@ function composeController(
     self,
     others,
     leader: () => metadata.status().leader,
+    voters: () => metadata.status().conf.voters,
     leads: () => metadata.leads,
     confirm: async () => {
       await metadata.readIndex()
     },
     lives: () => members.lives(),
   }
-  return new Controller(ports, tables, rpc, view, directory)
+  return new Controller(ports, tables, rpc, view, directory, config.cluster)
 }

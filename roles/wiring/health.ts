@@ -7,7 +7,7 @@ import type { Ports } from '#base/port/ports'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { ApiRoute } from '#contract/http/route'
 import type { RaftHost } from '#raft'
-import { AlarmWebhook, alarmRoute, HealthWatch, lookAtClocks, lookAtOpenFiles, lookAtReplicas, lookAtStalls } from '#server'
+import { AlarmWebhook, alarmRoute, HealthWatch, lookAtClocks, lookAtLinks, lookAtOpenFiles, lookAtReplicas, lookAtStalls } from '#server'
 import type { AdminView } from './admin.ts'
 import { groupKind } from './group-ids.ts'
 
@@ -28,6 +28,7 @@ export function composeHealth(
   nodes: EveryNode,
   { descriptors, connections, engineShortage }: WatchedNode,
   host: RaftHost,
+  relays: () => ReadonlyMap<number, number> = () => new Map(),
 ): HealthParts {
   const { clock, network } = ports
   const groups = () => host.groups().map(({ id, leader, absent }) => ({ kind: groupKind(id), leader, absent }))
@@ -36,6 +37,7 @@ export function composeHealth(
     lookAtStalls(alarms),
     lookAtOpenFiles(alarms, rooms),
     lookAtReplicas(alarms, groups, engineShortage),
+    lookAtLinks(alarms, relays),
     lookAtClocks(alarms, nodes, clock),
   ])
   return { components: [new AlarmWebhook(ports, config, alarms), watch], routes: [alarmRoute(nodes, alarms)] }

@@ -21,6 +21,7 @@ export const ALARM_KINDS = Object.freeze({
   event_loop: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   replicas: { severity: 'critical', raiseMs: 10_000, clearMs: 3_000 },
   divergence: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
+  link: { severity: 'warning', raiseMs: 10_000, clearMs: 3_000 },
   clock: { severity: 'warning', raiseMs: 0, clearMs: 0 },
 } as const satisfies Readonly<Record<string, AlarmKind>>)
 

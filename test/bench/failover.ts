@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The longest pause in acknowledgements at two nodes of three while the third is killed or stands still, for each node in turn.
+// With `isolated`: the time until a client of an isolated node gets a PUBACK from another node.
 //
-//   node dist/test/bench/failover.js
+//   node dist/test/bench/failover.js [isolated]
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { GatedLinks } from '../cluster/gated-links.ts'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
 import { Publisher } from '../cluster/publisher.ts'
+import { RawClient } from '../cluster/raw-client.ts'
+import type { TestLife } from '../cluster/server-process.ts'
 
 /** Enough to reach every log. Acknowledgements come in order, so one log without a leader holds all of them up. */
 const TOPICS = 64
+const SETTINGS = ['roles=meta,broker,engine']
 const CALM_MS = 2_000
 const FAULT_MS = 6_000
 
@@ -40,9 +45,30 @@ async function longestPauseMs(cluster: MetaCluster, victim: number, name: string
   return longestMs
 }
 
-const endings: (() => Promise<void> | void)[] = []
-try {
-  const cluster = await MetaCluster.start({ after: (end) => void endings.unshift(end) }, { settings: ['roles=meta,broker,engine'] })
+/** The client is idle and has no keep-alive, so only its node can tell it to leave. */
+async function measureIsolation(life: TestLife): Promise<void> {
+  const links = new GatedLinks(life)
+  const cluster = await MetaCluster.start(life, { settings: SETTINGS, reach: links.reach })
+  const connect = async (node: number): Promise<RawClient> =>
+    (await RawClient.connectPatiently(cluster.process(node).port, 'device', { clean: false })).client
+  for (const node of cluster.nodes) {
+    await cluster.ctl('transfer', String(node))
+    const stranded = await connect(node)
+    links.isolate(cluster, node)
+    const cutMs = performance.now()
+    await stranded.untilClosed()
+    const closedMs = performance.now() - cutMs
+    const moved = await connect((node % cluster.nodes.length) + 1)
+    moved.send({ cmd: 'publish', topic: 'load/0', payload: '', qos: 1, retain: false, dup: false, messageId: 1 })
+    await moved.next('puback')
+    console.log(`node ${node}: disconnected after ${closedMs.toFixed(0)} ms, served after ${(performance.now() - cutMs).toFixed(0)} ms`)
+    links.repair()
+    await sleep(FAULT_MS)
+  }
+}
+
+async function measurePauses(life: TestLife): Promise<void> {
+  const cluster = await MetaCluster.start(life, { settings: SETTINGS })
   for (const node of cluster.nodes) {
     // The worst case: it leads all groups.
     await cluster.ctl('transfer', String(node))
@@ -55,6 +81,12 @@ try {
     await (await cluster.spawn(node)).untilReady()
     console.log(`node ${node}: ${killedMs.toFixed(0)} ms when it is killed, ${stillMs.toFixed(0)} ms when it stands still`)
   }
+}
+
+const endings: (() => Promise<void> | void)[] = []
+try {
+  const measure = process.argv[2] === 'isolated' ? measureIsolation : measurePauses
+  await measure({ after: (end) => void endings.unshift(end) })
 } finally {
   for (const end of endings) await end()
 }

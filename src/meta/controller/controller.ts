@@ -13,8 +13,10 @@ import { ALIVE_METHOD, ALIVE_SERVICE, decodeBeat, EMPTY_MESSAGE, encodeContact }
 import { BootJudge, JUDGE_INTERVAL_MS, type MetadataView } from './boot-judge.ts'
 import { FencedBoots } from './fenced-boots.ts'
 import { type ContactView, MetaContact } from './meta-contact.ts'
+import { type QuorumView, QuorumWatch } from './quorum-watch.ts'
 
 const LOST = 'this node does not reach the metadata: clients that connect are refused until it does'
+const NO_QUORUM = 'this node reaches no quorum of the meta nodes: clients are disconnected and refused until it does'
 const FOUND = 'this node reaches the metadata again'
 
 /** How this node is known to the cluster. */
@@ -34,10 +36,12 @@ export class Controller implements Component, ClusterStanding {
   readonly #fenced: FencedBoots
   readonly #judge: BootJudge
   readonly #contact: MetaContact
+  /** Undefined if the node keeps its clients without a quorum. */
+  readonly #quorum: QuorumWatch | undefined
   readonly #followers: StandingFollower[] = []
   #timer: Timer | undefined
   #state: 'new' | 'started' | 'stopped' = 'new'
-  #wasLost = false
+  #loggedProblem: string | undefined
   #isRemoved = false
 
   /** The node must have registered before this is started. */
@@ -45,8 +49,9 @@ export class Controller implements Component, ClusterStanding {
     ports: Pick<Ports, 'clock' | 'logger' | 'crash'>,
     tables: ClusterTables,
     rpc: { readonly server: RpcServer; readonly client: Pick<RpcClient, 'unary'> },
-    view: MetadataView & ContactView,
+    view: MetadataView & ContactView & QuorumView,
     registration: Registration,
+    { disconnectWithoutQuorum }: { readonly disconnectWithoutQuorum: boolean },
   ) {
     const { clock } = ports
     this.#ports = ports
@@ -56,6 +61,7 @@ export class Controller implements Component, ClusterStanding {
     this.#fenced = new FencedBoots(tables)
     this.#judge = new BootJudge(clock, this.#logger, view, this.#fenced)
     this.#contact = new MetaContact(clock, rpc.client, view, this.#judge)
+    this.#quorum = disconnectWithoutQuorum ? new QuorumWatch(rpc.client, view) : undefined
     const beat = async (request: Buffer, { nodeId }: RpcPeer): Promise<Buffer> => {
       await this.#judge.hear({ node: nodeId, bootEpoch: decodeBeat(request) })
       return EMPTY_MESSAGE
@@ -81,6 +87,15 @@ export class Controller implements Component, ClusterStanding {
     this.#timer?.cancel()
   }
 
+  unready(): string | undefined {
+    if (this.isIsolated) return NO_QUORUM
+    return this.#contact.isLost ? LOST : undefined
+  }
+
+  get isIsolated(): boolean {
+    return this.#contact.isLost && this.#quorum?.isLost === true
+  }
+
   get hasMetadata(): boolean {
     return !this.#contact.isLost && !this.#isRemoved
   }
@@ -92,7 +107,7 @@ export class Controller implements Component, ClusterStanding {
   /** The clients of a node that belongs to the cluster no more go to the others before it ends. */
   setRemoved(isRemoved: boolean): void {
     this.#isRemoved = isRemoved
-    if (isRemoved && this.#state === 'started') for (const follower of this.#followers) follower.cutOff()
+    if (isRemoved) this.#tellCutOff()
   }
 
   renew(): Promise<BrokerIdentity> {
@@ -121,15 +136,21 @@ export class Controller implements Component, ClusterStanding {
   readonly #turn = (): void => {
     if (this.#state === 'stopped') return
     this.#timer = this.#ports.clock.after(JUDGE_INTERVAL_MS, this.#turn)
-    Promise.all([this.#tellLife(), this.#judge.judge()]).catch((error: unknown) => this.#ports.crash(errorOf(error)))
+    const steps = [this.#tellLife(), this.#judge.judge(), this.#quorum?.turn(this.#contact.unansweredTurns)]
+    Promise.all(steps).catch((error: unknown) => this.#ports.crash(errorOf(error)))
+    if (this.isIsolated) this.#tellCutOff()
   }
 
   async #tellLife(): Promise<void> {
     await this.#contact.beat(this.life)
-    const { isLost } = this.#contact
-    if (isLost !== this.#wasLost) this.#logger.log(isLost ? 'warn' : 'info', isLost ? LOST : FOUND)
-    this.#wasLost = isLost
+    const problem = this.unready()
+    if (problem !== this.#loggedProblem) this.#logger.log(problem === undefined ? 'info' : 'warn', problem ?? FOUND)
+    this.#loggedProblem = problem
     if (!this.#contact.isLost || !(await this.#contact.othersReachIt())) return
-    if (this.#contact.isLost && this.#state === 'started') for (const follower of this.#followers) follower.cutOff()
+    if (this.#contact.isCutOff) this.#tellCutOff()
+  }
+
+  #tellCutOff(): void {
+    if (this.#state === 'started') for (const follower of this.#followers) follower.cutOff()
   }
 }

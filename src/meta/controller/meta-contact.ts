@@ -7,7 +7,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
 import { ALIVE_METHOD, ALIVE_SERVICE, decodeContact, EMPTY_MESSAGE, encodeBeat } from './alive-wire.ts'
-import type { BootJudge } from './boot-judge.ts'
+import { type BootJudge, JUDGE_INTERVAL_MS } from './boot-judge.ts'
 
 /** So long without an answer, and the metadata counts as lost: a second before others may take this broker for dead. */
 const LOST_MS = 5_000
@@ -29,6 +29,8 @@ export class MetaContact {
   /** When the first call of those began that have failed without a success in between. */
   #failingSinceMs: number | undefined
   #isCalling = false
+  #unansweredTurns = 0
+  #lastTurnMs = 0
 
   constructor(clock: Clock, client: Pick<RpcClient, 'unary'>, view: ContactView, judge: Pick<BootJudge, 'hear'>) {
     this.#clock = clock
@@ -46,14 +48,27 @@ export class MetaContact {
     return this.#failingSinceMs === undefined
   }
 
+  /** Turns since the last answered call. Turns that this process began late do not count: its own stall says nothing about the network. */
+  get unansweredTurns(): number {
+    return this.#unansweredTurns
+  }
+
+  /** As `isLost`, and not just because this process was stalled. */
+  get isCutOff(): boolean {
+    return this.isLost && this.#unansweredTurns * JUDGE_INTERVAL_MS >= LOST_MS
+  }
+
   /** One turn, each second, whether or not the one before is over. */
   async beat(life: BrokerIdentity): Promise<void> {
+    const beganMs = this.#clock.monotonic()
+    if (beganMs - this.#lastTurnMs <= 2 * JUDGE_INTERVAL_MS) this.#unansweredTurns++
+    this.#lastTurnMs = beganMs
     if (this.#isCalling) return
     this.#isCalling = true
-    const beganMs = this.#clock.monotonic()
     try {
       await this.#tell(life)
       this.#failingSinceMs = undefined
+      this.#unansweredTurns = 0
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#failingSinceMs ??= beganMs

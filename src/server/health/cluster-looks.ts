@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What can go wrong between nodes: copies of logs and metadata are missing, or clocks disagree.
+// What can go wrong between nodes: copies of logs and metadata are missing, a link is down, or clocks disagree.
 import type { Alarms } from '#base/alarms'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -38,6 +38,14 @@ function counted(groups: readonly ReplicatedGroup[]): string {
     ...(groups.length > logs ? [`${groups.length - logs} of the metadata`] : []),
   ]
   return parts.join(' and ')
+}
+
+/** `relays`: the relay of each peer that is not reached directly. */
+export function lookAtLinks(alarms: Alarms, relays: () => ReadonlyMap<number, number>): Look {
+  return () => {
+    const detours = [...relays()].map(([peer, relay]) => `node ${peer} is reached only through node ${relay}`)
+    alarms.tell('link', detours.length === 0 ? undefined : `${detours.join('; ')}: check the network, the firewall and the node's address`)
+  }
 }
 
 /** Looks between two comparisons of clocks. */

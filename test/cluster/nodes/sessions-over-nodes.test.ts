@@ -17,14 +17,14 @@ const withWill = (topic: string, willDelayInterval = 0): ConnectOptions => ({
   will: { topic, payload: Buffer.from('will'), qos: 1, retain: false, properties: { willDelayInterval } },
 })
 
-async function startCluster(context: TestLife): Promise<readonly ServerProcess[]> {
+async function startCluster(context: TestLife, ...more: readonly string[]): Promise<readonly ServerProcess[]> {
   const directory = temporaryDirectory(context)
   const grpc = [await freePort(), await freePort(), await freePort()]
   const addresses = `meta_addrs={${NODES.map((node, at) => `${node}=127.0.0.1:${grpc[at]}`).join(',')}}`
   const starting = NODES.map((node, at) => {
     const own = join(directory, `node${node}`)
     mkdirSync(own)
-    const settings = [`node_id=${node}`, `grpc_port=${grpc[at]}`, addresses, 'cluster.secret=a_secret_of_this_test']
+    const settings = [`node_id=${node}`, `grpc_port=${grpc[at]}`, addresses, 'cluster.secret=a_secret_of_this_test', ...more]
     return ServerProcess.start({ directory: own, settings, context })
   })
   return Promise.all(starting)
@@ -80,8 +80,9 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   )
 })
 
-test('without a majority clients stay, messages of QoS 0 flow, and new clients are refused in the words of their version', async (context) => {
-  const [first, second, third] = (await startCluster(context)) as [ServerProcess, ServerProcess, ServerProcess]
+test('with disconnect_without_quorum = false clients stay, QoS 0 flows, and new clients are refused in the words of their version', async (context) => {
+  const nodes = await startCluster(context, 'cluster.disconnect_without_quorum=false')
+  const [first, second, third] = nodes as [ServerProcess, ServerProcess, ServerProcess]
   const seen = await watch(first.port)
   const { client } = await RawClient.connect(first.port, 'staying')
   await Promise.all([second.kill(), third.kill()])

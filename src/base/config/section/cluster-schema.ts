@@ -56,6 +56,10 @@ export const CLUSTER = section(
     }),
     tlsKey: text({ default: '', ...FILE_OR_NONE, text: 'Its private key, not encrypted.' }),
     tlsCa: text({ default: '', ...FILE_OR_NONE, text: "Issuers of the nodes' certificates." }),
+    disconnectWithoutQuorum: boolean({
+      default: true,
+      text: 'Whether a node that has reached no quorum of the meta nodes for six seconds disconnects its clients, so that they fail over. If false, they stay connected and receive only QoS 0 messages from their side of the partition.',
+    }),
     replaceAfter: duration({
       default: '15m',
       min: '10s',

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Accepts the connections of Kafka clients, has them reviewed when users change, and ends them when the node stops.
+// Accepts the connections of Kafka clients, has them reviewed when users change, and ends them when the node stops or loses its quorum.
 import { hostOf } from '#base/address'
 import type { Component } from '#base/component'
 import { kafkaListenersOf, type ListenerSettings } from '#base/config/listener'
@@ -67,7 +67,7 @@ export class KafkaListener implements Component {
 
   async start(): Promise<void> {
     if (!servesKafka(this.#context)) return
-    const { ports, shared, config } = this.#context
+    const { ports, shared, config, standing } = this.#context
     const network = ports.network.servedHere ?? ports.network
     const settings = kafkaListenersOf(config())
     const listeners = new ListenerSet({ ...ports, network }, settings, 0, () => false)
@@ -85,6 +85,7 @@ export class KafkaListener implements Component {
     )
     this.#open = { listeners, acceptor, ground }
     shared.security.follow(() => void inTurns(ports.clock, [...this.#connections.keys()], (connection) => connection.review()))
+    standing?.follow({ fenced: () => undefined, cutOff: () => this.#closeIfIsolated([...this.#connections.keys()]) })
     await acceptor.start()
     await this.#brokers.announce(true)
   }
@@ -150,6 +151,13 @@ export class KafkaListener implements Component {
     })
     const acceptedAtMs = ground.clock.realtime()
     this.#connections.set(connection, { number: ++this.#acceptedCount, remote: channel.remote, listener: listener.name, acceptedAtMs })
+    ground.clock.endOfJob(() => this.#closeIfIsolated([connection]))
     return connection
+  }
+
+  /** Kafka has no reason code for this: a client that loses its connection refreshes its metadata at another broker. */
+  #closeIfIsolated(connections: readonly KafkaConnection[]): void {
+    const { ports, standing } = this.#context
+    if (standing?.isIsolated === true) void inTurns(ports.clock, connections, (connection) => connection.destroy())
   }
 }

@@ -82,7 +82,8 @@ export class Membership {
   }
 
   #leaveAlone(): void {
-    this.#logger.log('warn', 'clients are better off at the other nodes, and are sent there')
+    // Isolation may last for hours, and the controller logs it once.
+    if (!this.#standing.isIsolated) this.#logger.log('warn', 'clients are better off at the other nodes, and are sent there')
     this.#sendAway().catch((error: unknown) => this.#crash(errorOf(error)))
   }
 }

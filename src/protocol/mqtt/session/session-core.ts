@@ -96,7 +96,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.held = new HeldPackets(context.clock, this)
   }
 
-  /** A node without metadata keeps its clients (D-514), those too whose packets wait for a save. */
+  /** A save that waits for the metadata ends no connection: the controller decides when clients must leave (D-514). */
   commit(): Promise<void> {
     return this.context.saver.saveThroughOutage(this, () => !this.#isClosed && this.context.membership?.takesClients === false)
   }

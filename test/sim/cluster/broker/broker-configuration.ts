@@ -68,6 +68,7 @@ const WORKERS_MAX = 3
 const MESSAGES_MAX = 60
 const DURATION_MS_MAX = 20_000
 const PAYLOAD_BYTES_MAX = 400
+const DISCONNECTS_RATIO = 0.7
 const MOVES_RATIO = 0.35
 /** Nodes with all roles take longer to start than those that only have a register: with a fault each second none would ever serve. */
 const FAULTS_APART = 4
@@ -108,6 +109,8 @@ export function drawBrokerConfiguration(random: SimRandom): BrokerConfiguration 
       ...drawSettings(random.stream('settings')),
       ...(moves ? drawMoving(random.stream('moving')) : drawLogs(random.stream('model'), voters)),
       ...drawSharedSettings(random.stream('shared settings')),
+      // Stories and recorded seeds rely on clients that stay at an isolated node.
+      'cluster.disconnect_without_quorum=false',
     ],
   }
 }
@@ -138,6 +141,12 @@ export function drawScalingConfiguration(random: SimRandom): BrokerConfiguration
     ]),
   }
 }
+
+/** In most runs a node without a quorum disconnects its clients, as it does by default. */
+export const withQuorumPolicy = (drawn: BrokerConfiguration, random: SimRandom): BrokerConfiguration => ({
+  ...drawn,
+  settings: withSettings(drawn.settings, [`cluster.disconnect_without_quorum=${random.chance(DISCONNECTS_RATIO)}`]),
+})
 
 /** `own` in the place of drawn settings with the same keys. */
 export const withSettings = (drawn: readonly string[], own: readonly string[]): readonly string[] => [

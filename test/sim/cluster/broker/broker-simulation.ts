@@ -17,7 +17,7 @@ import { addressOf } from '../meta/meta-program.ts'
 import type { Reduction } from '../minimize.ts'
 import { reduced } from '../reduced.ts'
 import { BrokerCluster, type BrokerNode } from './broker-cluster.ts'
-import { type BrokerConfiguration, drawBrokerConfiguration, drawScalingConfiguration } from './broker-configuration.ts'
+import { type BrokerConfiguration, drawBrokerConfiguration, drawScalingConfiguration, withQuorumPolicy } from './broker-configuration.ts'
 import { portOf, sharedGroupsOf } from './broker-program.ts'
 import { OwnerChecker } from './owner-checker.ts'
 import { checkBeginnings, compareReplicas } from './replica-checker.ts'
@@ -32,7 +32,7 @@ export interface BrokerOptions extends Partial<Reduction> {
   readonly recording?: boolean
   /** An operator changes the cluster meanwhile. */
   readonly scales?: boolean
-  /** The seed also draws a role layout. Without it every founder is a meta node and an engine. */
+  /** The seed also draws a role layout and what a loss of quorum does to clients. Without it every founder is a meta node and an engine. */
   readonly drawsRoles?: boolean
 }
 
@@ -70,7 +70,8 @@ export class BrokerSimulation {
     this.world = world
     const draw = scales ? drawScalingConfiguration : drawBrokerConfiguration
     const drawn = draw(world.random.stream('broker configuration'))
-    this.configuration = reduced(drawsRoles ? withRoleLayout(drawn, world.random.stream('role layout')) : drawn, without)
+    const varied = drawsRoles ? withQuorumPolicy(withRoleLayout(drawn, world.random.stream('role layout')), world.random.stream('quorum loss')) : drawn
+    this.configuration = reduced(varied, without)
     const { network, workload } = this.configuration
     this.#faultsForMs = Math.min(faultsForMs, workload.durationMs)
     this.log = new LogCollector(world)

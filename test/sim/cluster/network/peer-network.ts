@@ -32,6 +32,8 @@ export class PeerNetwork implements LinkSurroundings {
   /** Machines that have lost their power. */
   readonly #dark = new Set<NodeId>()
   readonly #slow = new Map<number, number>()
+  /** The relay of each direction that has one. */
+  readonly #relays = new Map<number, NodeId>()
 
   constructor(world: World, random: SimRandom, conditions: PeerConditions) {
     this.world = world
@@ -112,6 +114,29 @@ export class PeerNetwork implements LinkSurroundings {
     this.#slow.clear()
   }
 
+  // For relay routers.
+
+  get relays(): readonly NodeId[] {
+    return [...this.#relays.values()]
+  }
+
+  /** As in production, a change of route breaks the connections. */
+  setRoute(from: NodeId, to: NodeId, relay: NodeId | undefined): void {
+    if (relay === undefined) this.#relays.delete(pair(from, to))
+    else this.#relays.set(pair(from, to), relay)
+    this.reset(from, to)
+  }
+
+  /** Whether a direct TCP connection works, which takes both directions. */
+  connects(a: NodeId, b: NodeId): boolean {
+    return this.#endpoints.has(a) && this.#endpoints.has(b) && !this.#cut.has(pair(a, b)) && !this.#cut.has(pair(b, a))
+  }
+
+  connectsOnRoute(from: NodeId, to: NodeId): boolean {
+    const relay = this.#relays.get(pair(from, to))
+    return relay === undefined ? this.connects(from, to) : this.connects(from, relay) && this.connects(relay, to)
+  }
+
   // For links and streams.
 
   currentConditions(): PeerConditions {
@@ -119,7 +144,7 @@ export class PeerNetwork implements LinkSurroundings {
   }
 
   passes(from: NodeId, to: NodeId): boolean {
-    return !this.#cut.has(pair(from, to))
+    return this.#relays.has(pair(from, to)) ? this.connectsOnRoute(from, to) : !this.#cut.has(pair(from, to))
   }
 
   extraDelayMs(from: NodeId, to: NodeId): number {

@@ -13,7 +13,7 @@ import { RpcMesh } from '../rpc-mesh.ts'
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 const NODES = [1, 2, 3]
 
-async function createCluster() {
+async function createCluster(options = { disconnectWithoutQuorum: true }) {
   const meta = await createMetaNode()
   const clock = new ManualClock()
   const mesh = new RpcMesh()
@@ -29,6 +29,7 @@ async function createCluster() {
       self: node,
       leader: () => state.leader,
       others: () => NODES.filter((other) => other !== node),
+      voters: () => NODES,
       leads: () => state.leader === node,
       confirm: async () => {
         if (mesh.cut.has(node)) throw new PlatformError(ERROR_CODES.notLeader, 'no majority')
@@ -44,7 +45,7 @@ async function createCluster() {
         return life
       },
     }
-    const controller = new Controller({ clock, logger: SILENT, crash }, service.tables, mesh.endpoint(node), view, registration)
+    const controller = new Controller({ clock, logger: SILENT, crash }, service.tables, mesh.endpoint(node), view, registration, options)
     controller.follow({ fenced: () => told.fenced++, cutOff: () => told.cutOff++ })
     await controller.start()
     return { controller, service, told }
@@ -52,9 +53,9 @@ async function createCluster() {
   const nodes = new Map<number, Awaited<ReturnType<typeof start>>>()
   for (const node of NODES) nodes.set(node, await start(node))
   const on = (node: number) => nodes.get(node) as Awaited<ReturnType<typeof start>>
-  const pass = async (seconds: number): Promise<void> => {
-    for (let at = 0; at < seconds; at++) {
-      clock.advance(1000)
+  const pass = async (turns: number, turnMs = 1_000): Promise<void> => {
+    for (let at = 0; at < turns; at++) {
+      clock.advance(turnMs)
       await meta.idle()
     }
   }
@@ -171,5 +172,39 @@ it('when no node reaches the metadata, each knows it and nobody is told to send 
   state.leader = 2
   await pass(1)
   assert.deepEqual([on(2).controller.hasMetadata, on(3).controller.hasMetadata], [true, true])
+  await stop()
+})
+
+for (const disconnectWithoutQuorum of [true, false])
+  it(`after six seconds without a quorum, clients ${disconnectWithoutQuorum ? 'are disconnected' : 'stay if so configured'}`, async () => {
+    const { mesh, on, pass, stop } = await createCluster({ disconnectWithoutQuorum })
+    const { controller, told } = on(3)
+    await pass(2)
+    mesh.cut.add(3)
+    await pass(5)
+    assert.deepEqual([controller.isIsolated, told.cutOff], [false, 0])
+    await pass(1)
+    assert.deepEqual([controller.isIsolated, told.cutOff, on(2).told.cutOff], [disconnectWithoutQuorum, Number(disconnectWithoutQuorum), 0])
+    mesh.cut.clear()
+    await pass(1)
+    assert.deepEqual([controller.isIsolated, controller.unready()], [false, undefined])
+    await stop()
+  })
+
+it('a long election with one node down disconnects nobody', async () => {
+  const { state, kill, on, pass, stop } = await createCluster()
+  await kill(1)
+  state.leader = 0
+  await pass(30)
+  assert.deepEqual([on(2).told.cutOff, on(3).told.cutOff], [0, 0])
+  await stop()
+})
+
+it('calls that fail while the machine is starved of CPU disconnect nobody', async () => {
+  const { mesh, on, pass, stop } = await createCluster()
+  await pass(2)
+  mesh.cut.add(3)
+  await pass(10, 3_000)
+  assert.deepEqual([on(3).controller.hasMetadata, on(3).told.cutOff], [false, 0])
   await stop()
 })

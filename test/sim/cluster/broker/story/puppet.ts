@@ -51,9 +51,9 @@ export class Puppet {
     await this.gets('connack')
   }
 
-  /** At QoS 0, so that it gets each record of a log once. */
-  async subscribe(topic: string): Promise<void> {
-    this.#connection?.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 0 }] })
+  /** By default at QoS 0, so that it gets each record of a log once. */
+  async subscribe(topic: string, qos: 0 | 1 = 0): Promise<void> {
+    this.#connection?.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] })
     await this.gets('suback')
   }
 

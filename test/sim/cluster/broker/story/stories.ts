@@ -2,6 +2,7 @@
 // All stories of clusters that serve MQTT clients.
 import { DISK_STORIES } from './disk-stories.ts'
 import { LATE_STORIES } from './late-stories.ts'
+import { LINK_STORIES } from './link-stories.ts'
 import { LOG_STORIES } from './log-stories.ts'
 import { NODE_STORIES } from './node-stories.ts'
 import { PAUSE_STORIES } from './pause-stories.ts'
@@ -19,4 +20,5 @@ export const BROKER_STORIES: readonly BrokerStory[] = [
   ...WILL_STORIES,
   ...SHARE_STORIES,
   ...DISK_STORIES,
+  ...LINK_STORIES,
 ]

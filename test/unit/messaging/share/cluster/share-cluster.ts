@@ -319,6 +319,7 @@ export class ShareNode {
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }
     const standing = {
       hasMetadata: true,
+      isIsolated: false,
       life: this.life,
       renew: async () => this.life,
       isFenced: ({ node }: BrokerIdentity) => cluster.fenced.has(node),

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tells a node without a quorum from one that only waits for an election or a slow leader: there, a quorum of the voters still answers (D-081).
+import { isPlatformError } from '#base/error'
+import type { NodeId } from '#base/port/peer-transport'
+import type { RpcClient } from '#contract/client/cluster/rpc'
+import { ALIVE_METHOD, ALIVE_SERVICE, EMPTY_MESSAGE } from './alive-wire.ts'
+
+/** As long as the leader waits before it fences a silent broker and closes its sessions anyway. */
+const SILENT_TURNS_MAX = 6
+/** Generous, so that a late answer from an overloaded voter still counts. */
+const POLL_MS = 5_000
+
+export interface QuorumView {
+  readonly self: NodeId
+  /** The voters of the metadata group. */
+  voters(): readonly NodeId[]
+}
+
+export class QuorumWatch {
+  readonly #client: Pick<RpcClient, 'unary'>
+  readonly #view: QuorumView
+  /** Turns since a quorum was last heard. */
+  #silentTurns = 0
+
+  constructor(client: Pick<RpcClient, 'unary'>, view: QuorumView) {
+    this.#client = client
+    this.#view = view
+  }
+
+  get isLost(): boolean {
+    return this.#silentTurns >= SILENT_TURNS_MAX
+  }
+
+  /** Called once a second, with the turns since the leader last confirmed a quorum. Polls the voters once a beat has been missed. */
+  async turn(unansweredTurns: number): Promise<void> {
+    this.#silentTurns = Math.min(this.#silentTurns + 1, unansweredTurns)
+    if (unansweredTurns <= 1) return
+    const voters = this.#view.voters()
+    const quorum = Math.floor(voters.length / 2) + 1
+    let answers = 0
+    const poll = async (voter: NodeId): Promise<void> => {
+      if ((await this.#answers(voter)) && ++answers === quorum) this.#silentTurns = 0
+    }
+    await Promise.all(voters.map(poll))
+  }
+
+  async #answers(voter: NodeId): Promise<boolean> {
+    if (voter === this.#view.self) return true
+    try {
+      await this.#client.unary(voter, `${ALIVE_SERVICE}/${ALIVE_METHOD.contact}`, EMPTY_MESSAGE, POLL_MS)
+      return true
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return false
+    }
+  }
+}
