@@ -450,9 +450,13 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.changes.close()
     const ended = this.endSubscriptions()
     try {
-      if (this.#commits()) await context.saver.saveNow(this)
-      await owed
-      await context.away.leave(this.#record, keepWill)
+      try {
+        if (this.#commits()) await context.saver.saveNow(this)
+      } finally {
+        // Stale cursors only cause redelivery, as after a crash. A session left open would never publish its will or expire.
+        await owed
+        await context.away.leave(this.#record, keepWill)
+      }
     } catch (error) {
       context.logger.log('error', 'a session could not be closed yet', {
         client: this.clientId,
