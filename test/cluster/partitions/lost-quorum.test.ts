@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eventually, until } from '../eventually.ts'
+import { freePortsFrom } from '../free-ports.ts'
 import { GatedLinks } from '../gated-links.ts'
 import { startKafkaCluster } from '../kafka/kafka-nodes.ts'
 import { runKcat } from '../kafka/kcat.ts'
@@ -47,8 +48,11 @@ test('an isolated node disconnects and refuses MQTT and Kafka clients, and a wil
 })
 
 test('workers disconnect their clients too', async (context) => {
-  const settingsOf = (node: number): readonly string[] => (node === 1 ? ['broker.workers=2'] : [])
-  const cluster = await MetaCluster.start(context, { nodes: 2, settings: ['roles=meta,broker,engine'], settingsOf })
+  // The workers take the ports after grpc_port.
+  const grpcPort = await freePortsFrom(3)
+  const reach = async (node: number, port: number): Promise<string> => `127.0.0.1:${node === 1 ? grpcPort : port}`
+  const settingsOf = (node: number): readonly string[] => (node === 1 ? ['broker.workers=2', `grpc_port=${grpcPort}`] : [])
+  const cluster = await MetaCluster.start(context, { nodes: 2, settings: ['roles=meta,broker,engine'], settingsOf, reach })
   const devices = await Promise.all(
     [1, 2, 3, 4].map((at) => RawClient.connectPatiently(cluster.process(1).port, `device-${at}`, PERSISTENT)),
   )
