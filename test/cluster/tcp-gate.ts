@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stands in front of a port, and can be shut: what is under way stays where it is, as with a cut cable. Nobody is told. Or it is a long way: each byte comes some time later.
 import { once } from 'node:events'
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { Transform } from 'node:stream'
 import type { TestLife } from './server-process.ts'
+
+/** Finding the owners of connections blocks every gate of the test, so new connections are looked up in batches. */
+const BATCH_MS = 50
 
 interface Passage {
   readonly client: Socket
   readonly server: Socket
   isOpen: boolean
+  /** Stays set after its process has closed the socket, so that what it sent does not get through late. */
+  isShunned: boolean
 }
 
 export class TcpGate {
@@ -18,6 +23,7 @@ export class TcpGate {
   #isClosed = false
   readonly #shunned = new Set<number>()
   readonly #delayMs: number
+  #batch: NodeJS.Timeout | undefined
 
   /** `delayMs`: of each byte, each way. */
   static async open(context: TestLife, target: number, delayMs = 0): Promise<TcpGate> {
@@ -58,6 +64,7 @@ export class TcpGate {
   reopen(): void {
     this.#isClosed = false
     this.#shunned.clear()
+    for (const passage of this.#passages) passage.isShunned = false
     this.#update()
   }
 
@@ -71,7 +78,7 @@ export class TcpGate {
         socket.on('error', () => undefined).on('close', () => [client, server].map((end) => end.destroy()))
       return
     }
-    const passage: Passage = { client, server, isOpen: false }
+    const passage: Passage = { client, server, isOpen: false, isShunned: false }
     this.#passages.add(passage)
     const end = (): void => {
       this.#passages.delete(passage)
@@ -79,16 +86,23 @@ export class TcpGate {
       server.destroy()
     }
     for (const socket of [client, server]) socket.on('error', end).on('close', end)
-    this.#updateOne(passage)
+    if (this.#shunned.size === 0) this.#updateOne(passage)
+    else this.#batch ??= setTimeout(() => this.#update(), BATCH_MS)
   }
 
   #update(): void {
-    for (const passage of this.#passages) this.#updateOne(passage)
+    clearTimeout(this.#batch)
+    this.#batch = undefined
+    const ports = portsOf([...this.#shunned])
+    for (const passage of this.#passages) {
+      passage.isShunned ||= ports.has(passage.client.remotePort ?? 0)
+      this.#updateOne(passage)
+    }
   }
 
   #updateOne(passage: Passage): void {
     const { client, server } = passage
-    const isOpen = !this.#isClosed && ![...this.#shunned].some((pid) => ownsPort(pid, client.remotePort ?? 0))
+    const isOpen = !this.#isClosed && !passage.isShunned
     if (isOpen === passage.isOpen) return
     passage.isOpen = isOpen
     if (isOpen) {
@@ -117,15 +131,17 @@ function delayed(ms: number): Transform {
   })
 }
 
-/** Whether a socket of the process has that local port (Linux: /proc). */
-function ownsPort(pid: number, port: number): boolean {
-  const wanted = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
-  const inodes = readFileSync(`/proc/${pid}/net/tcp`, 'utf8')
+/** The local ports of the sockets of these processes (Linux: /proc). */
+function portsOf(pids: readonly number[]): ReadonlySet<number> {
+  if (pids.length === 0) return new Set()
+  const folders = pids.map((pid) => `/proc/${pid}/fd`).filter((folder) => existsSync(folder))
+  const owned = new Set(folders.flatMap((folder) => readdirSync(folder).map((descriptor) => linkOf(`${folder}/${descriptor}`))))
+  const ports = readFileSync('/proc/net/tcp', 'utf8')
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
-    .filter((fields) => fields[1]?.endsWith(wanted))
-    .map((fields) => `socket:[${fields[9]}]`)
-  return readdirSync(`/proc/${pid}/fd`).some((descriptor) => inodes.includes(linkOf(`/proc/${pid}/fd/${descriptor}`)))
+    .filter((fields) => owned.has(`socket:[${fields[9]}]`))
+    .map(([, local = '']) => Number.parseInt(local.slice(-4), 16))
+  return new Set(ports)
 }
 
 function linkOf(path: string): string {

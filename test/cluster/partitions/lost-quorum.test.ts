@@ -31,7 +31,9 @@ test('an isolated node disconnects and refuses MQTT and Kafka clients, and a wil
   await until(() => kafka.socket.destroyed)
   const lateKafka = await WireClient.connect(context, kafkaPortOf(1))
   await until(() => lateKafka.socket.destroyed)
-  assert.equal((await RawClient.connect(isolated.port, 'device', PERSISTENT)).connack.reasonCode, SERVER_UNAVAILABLE)
+  // The node sweeps its connections every second, and may close one before its CONNECT arrives.
+  const refused = await until(() => RawClient.connect(isolated.port, 'device', PERSISTENT).catch(() => undefined))
+  assert.equal(refused.connack.reasonCode, SERVER_UNAVAILABLE)
   const health = await fetch(`http://127.0.0.1:${isolated.httpPort}/health/ready`)
   assert.equal(health.status, 503)
   assert.match(await health.text(), /no quorum of the meta nodes/)
