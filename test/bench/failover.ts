@@ -54,8 +54,8 @@ async function measureIsolation(life: TestLife): Promise<void> {
   for (const node of cluster.nodes) {
     await cluster.ctl('transfer', String(node))
     const stranded = await connect(node)
-    links.isolate(cluster, node)
     const cutMs = performance.now()
+    links.isolate(cluster, node)
     await stranded.untilClosed()
     const closedMs = performance.now() - cutMs
     const moved = await connect((node % cluster.nodes.length) + 1)
