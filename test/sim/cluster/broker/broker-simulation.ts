@@ -70,7 +70,9 @@ export class BrokerSimulation {
     this.world = world
     const draw = scales ? drawScalingConfiguration : drawBrokerConfiguration
     const drawn = draw(world.random.stream('broker configuration'))
-    const varied = drawsRoles ? withQuorumPolicy(withRoleLayout(drawn, world.random.stream('role layout')), world.random.stream('quorum loss')) : drawn
+    const varied = drawsRoles
+      ? withQuorumPolicy(withRoleLayout(drawn, world.random.stream('role layout')), world.random.stream('quorum loss'))
+      : drawn
     this.configuration = reduced(varied, without)
     const { network, workload } = this.configuration
     this.#faultsForMs = Math.min(faultsForMs, workload.durationMs)
