@@ -88,6 +88,9 @@ class NodeSide implements WorkerSide {
       case 'client':
         if (socket !== undefined) this.#network?.take(socket, message.id, message.listener)
         break
+      case 'admission':
+        this.#network?.decide(message.id, message.isAdmitted)
+        break
       case 'piece':
         this.#assembly.take(message.piece as ConfigPiece)
         break

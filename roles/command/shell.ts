@@ -22,6 +22,8 @@ export interface Terminal {
 export function openShell({ environment, input, output, errors }: Terminal, load: (options: ConfigOptions) => Config): Shell {
   const logins = new PrivateFile(environment, 'login.json')
   const lines = new InputLines(input)
+  /** The certificate of the node that --config names, which is then the only server that the command calls. */
+  let pinnedCertificate: Buffer | undefined
   return {
     environment,
     clock: new NodeClock(),
@@ -29,10 +31,10 @@ export function openShell({ environment, input, output, errors }: Terminal, load
     columns: (output.isTTY && output.columns) || undefined,
     out: (text) => void output.write(text),
     err: (text) => void errors.write(text),
-    send: sendHttp,
+    send: (request) => sendHttp({ ...request, pinnedCertificate }),
     saveBackup: async (request, place) => {
       const { contentsOf } = await import('#backup')
-      return downloadHttp(request, place, async (name) => JSON.stringify(await contentsOf(readChunks(name))))
+      return downloadHttp({ ...request, pinnedCertificate }, place, async (name) => JSON.stringify(await contentsOf(readChunks(name))))
     },
     readText: async (file) => (await new NodeFileReader().read(file)).toString(),
     readLogins: () => logins.read(),
@@ -43,14 +45,18 @@ export function openShell({ environment, input, output, errors }: Terminal, load
       const password = await askPassword(typed, (text) => errors.write(text), { prompt, isNew })
       return password === undefined || password.length === 0 ? undefined : password.toString()
     },
-    configured: async (file, settings) => nodeOf(load({ file, settings })),
+    configured: async (file, settings) => {
+      const config = load({ file, settings })
+      if (config.admin.tls) pinnedCertificate = await new NodeFileReader().read(config.tls.cert)
+      return nodeOf(config)
+    },
   }
 }
 
 async function nodeOf({ httpHost, httpPort, dataPath, roles, admin }: Config): Promise<ConfiguredNode> {
   if (httpPort === 0) throw new PlatformError(ERROR_CODES.configInvalid, 'http_port = 0 turns the admin API of this node off')
   const anywhere = httpHost === '0.0.0.0' ? '127.0.0.1' : httpHost === '::' ? '::1' : httpHost
-  const url = `http://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
+  const url = `${admin.tls ? 'https' : 'http'}://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
   const directory = onlyServesClients(roles) ? `${dataPath}/broker` : dataPath
   const { text: token, problem } = await readCredential(`${directory}/${ADMIN_TOKEN_FILE}`)
   const password = admin.password || (await readCredential(`${directory}/${ADMIN_PASSWORD_FILE}`)).text

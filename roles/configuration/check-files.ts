@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a start would find wrong with the files that a configuration names. Opens nothing and changes nothing, so that it can be asked beside a node that runs.
-import { type KeyPairFiles, listenersOf, type TlsSettings } from '#base/config/listener'
+import { adminTlsOf, type KeyPairFiles, listenersOf, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,7 +13,9 @@ import { acceptIdentity, IDENTITY_FILE } from '../cluster/identity.ts'
 /** All problems, a line for each. */
 export async function checkFiles(files: FileReader, config: Config): Promise<readonly string[]> {
   const listeners = config.roles.includes('broker') ? listenersOf(config) : []
-  const certificates = listeners.flatMap(({ tls }) => (tls === undefined ? [] : [() => checkCertificates(files, tls)]))
+  const certificates = [...listeners, { tls: adminTlsOf(config) }].flatMap(({ tls }) =>
+    tls === undefined ? [] : [() => checkCertificates(files, tls)],
+  )
   const keys = config.authentication.jwt.flatMap(({ publicKey }) => (publicKey === undefined ? [] : [() => checkIssuer(files, publicKey)]))
   const problems: string[] = []
   for (const check of [...certificates, ...keys, () => checkLinks(files, config), () => checkData(files, config)]) {

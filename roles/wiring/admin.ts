@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts the admin HTTP server together: what it answers, and who may ask.
-import { getConnInfo } from '@hono/node-server/conninfo'
+import type { HttpBindings } from '@hono/node-server'
 import type { Component } from '#base/component'
+import { listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,7 +14,7 @@ import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { Ingest } from '#contract/http/ingest'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import { type ApiRoute, hasRole } from '#contract/http/route'
-import { nobodyListens, openTunnel } from '#runtime'
+import { ForwardedFor, nobodyListens, openTunnel } from '#runtime'
 import {
   type ApiOptions,
   answerForAnyNode,
@@ -35,6 +36,7 @@ import {
   type Room,
   RuntimeConfig,
 } from '#server'
+import { adminPortOf } from './admin-port.ts'
 
 /** What the admin server shows of the node that it is a part of. */
 export interface NodeView {
@@ -94,11 +96,12 @@ export function composeAdmin(
   if (config.httpPort === 0) return { server: [], access: followers }
   const { clock, logger } = ports
   const access = accessOf(ports, config, tables)
+  const addressOf = clientAddresses(ports, config)
   const apiOptions: ApiOptions = {
     clock,
     logger,
     identify: (...request) => access.identify(...request),
-    addressOf: (context) => getConnInfo(context).remote.address ?? '',
+    addressOf: (context) => addressOf((context.env as HttpBindings).incoming),
     commandLineOf,
     takesMessages: ingest !== undefined,
   }
@@ -119,12 +122,13 @@ export function composeAdmin(
     ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }),
   })
   const options = {
-    host: config.httpHost,
-    port: config.httpPort,
+    ...adminPortOf(ports, config),
     whenHeld: { logger, nobodyListens },
     openTunnel: (server: HttpListener) =>
       openTunnel(server, {
         mayPass: (token, address) => isOperator(access, token, address),
+        addressOf,
+        targetProxy: listenersOf(config).find(({ transport }) => transport === 'ws')?.proxy,
         target: () =>
           view.process
             ?.addresses()
@@ -136,6 +140,13 @@ export function composeAdmin(
     server: [access.localToken, new HttpServer(clock, options, app.fetch)],
     access: [access, ...followers],
   }
+}
+
+/** Resolved for each request, since a proxy may send the requests of many clients over one connection. */
+function clientAddresses({ logger }: Ports, { admin, security }: Config): (request: HttpBindings['incoming']) => string {
+  if (!admin.forwardedFor) return ({ socket }) => socket.remoteAddress ?? ''
+  const forwardedFor = new ForwardedFor(security.trustedProxies, logger.scope('admin'))
+  return (request) => forwardedFor.hostOf(request)
 }
 
 function accessOf(ports: Ports, config: Config, tables: ClusterTables): OperatorAccess {

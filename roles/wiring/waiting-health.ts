@@ -1,24 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Health of a node whose parts cannot be put together yet, since it waits for others: orchestrators and people ask from the first second on.
+
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { nobodyListens } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
+import { adminPortOf } from './admin-port.ts'
 
 /** Runs `wait` while the HTTP port answers: live, and not ready for the reason that `wait` tells last. Rejects as `wait` and HttpServer.start do. */
 export async function withHealth<T>(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-  { httpHost: host, httpPort: port }: Config,
+  config: Config,
   wait: (tell: (reason: string) => void) => Promise<T>,
 ): Promise<T> {
   let reason = 'starting'
   const tell = (told: string): void => {
     reason = told
   }
-  if (port === 0) return await wait(tell)
+  if (config.httpPort === 0) return await wait(tell)
   const app = createAdminApp({ logger, unready: () => [`node: ${reason}`], metrics: undefined })
-  const server = new HttpServer(clock, { host, port, whenHeld: { logger, nobodyListens } }, app.fetch)
+  const server = new HttpServer(clock, { ...adminPortOf({ clock, logger }, config), whenHeld: { logger, nobodyListens } }, app.fetch)
   await server.start()
   try {
     return await wait(tell)

@@ -21,6 +21,15 @@ export function parseIpAddress(text: string): IpAddress | undefined {
   return plain.includes(':') ? parseIpv6(plain) : parseIpv4(plain)
 }
 
+/** The canonical text: dotted for IPv4, and for IPv6 the shortest form in lower case (RFC 5952), which is how URLs write it. */
+export function formatIpAddress(address: IpAddress): string {
+  if (MAPPED.every((byte, at) => address[at] === byte)) return address.subarray(MAPPED.length).join('.')
+  const groups = Buffer.from(address)
+    .toString('hex')
+    .replace(/.{4}(?!$)/g, '$&:')
+  return new URL(`http://[${groups}]`).hostname.slice(1, -1)
+}
+
 /** '192.0.2.0/24', '2001:db8::/32', or an address for itself alone. Undefined when it is none of these, or has bits set past its prefix. */
 export function parseIpNetwork(text: string): IpNetwork | undefined {
   const slash = text.indexOf('/')

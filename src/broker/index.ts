@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 export { composeShared, type SharedParts } from './compose.ts'
 export { Acceptor } from './listener/acceptor.ts'
+export { CertificateFiles } from './listener/certificate-files.ts'
+export { CertificateWatch } from './listener/certificate-watch.ts'
 export { ListenerSet } from './listener/listener-set.ts'
 export { ListenerTraffic } from './listener/listener-traffic.ts'
 export { DeliverySample } from './metric/delivery-sample.ts'

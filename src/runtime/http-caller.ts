@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests of the operator's commands to the admin API. Redirects are not followed: they would carry a login elsewhere.
+
 import { type IncomingMessage, request as requestPlain } from 'node:http'
 import { request as requestTls } from 'node:https'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
+import { pinnedTo } from './tls/pinned-certificate.ts'
 
 /** An answer may take long, since a node waits for others. */
 const SILENCE_MS_MAX = 60_000
 
-export function sendHttp({ method, url, headers, body, onEvents }: AdminRequest): Promise<HttpOutcome> {
+export function sendHttp({ method, url, headers, body, onEvents, pinnedCertificate }: AdminRequest): Promise<HttpOutcome> {
   return new Promise((resolve) => {
     const fail = (error: NodeJS.ErrnoException): void => resolve({ kind: 'failed', reason: error.code ?? error.message })
     const send = url.startsWith('https:') ? requestTls : requestPlain
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
-    const request = send(url, { method, headers: { ...headers, ...length }, timeout: SILENCE_MS_MAX }, (response) => {
+    const options = { method, headers: { ...headers, ...length }, timeout: SILENCE_MS_MAX, ...pinnedTo(pinnedCertificate) }
+    const request = send(url, options, (response) => {
       const isStream = response.headers['content-type']?.startsWith('text/event-stream') === true
       resolve(outcomeOf(response, isStream ? onEvents : undefined))
     })

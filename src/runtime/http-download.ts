@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Saves an answer as a file that only this user may read. The file gets its name when it is whole, durable and verified: what a kill leaves behind ends in `.part`.
+
 import { promises as files } from 'node:fs'
 import { type IncomingMessage, request as requestPlain } from 'node:http'
 import { request as requestTls } from 'node:https'
@@ -10,6 +11,7 @@ import type { AdminRequest, HttpOutcome } from '#base/port/http'
 import { fileError } from './file/file-error.ts'
 import { FileSystemSpace } from './file/file-system-space.ts'
 import { outcomeOf } from './http-caller.ts'
+import { pinnedTo } from './tls/pinned-certificate.ts'
 
 /** A node that is asked for a file may first have to hear from others, and then rests between two pieces of it. */
 const SILENCE_MS_MAX = 60_000
@@ -32,10 +34,10 @@ export async function downloadHttp(request: AdminRequest, place: string, verify:
   }
 }
 
-function begin({ method, url, headers }: AdminRequest): Promise<IncomingMessage | HttpOutcome> {
+function begin({ method, url, headers, pinnedCertificate }: AdminRequest): Promise<IncomingMessage | HttpOutcome> {
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? requestTls : requestPlain
-    const request = send(url, { method, headers, timeout: SILENCE_MS_MAX }, resolve)
+    const request = send(url, { method, headers, timeout: SILENCE_MS_MAX, ...pinnedTo(pinnedCertificate) }, resolve)
     request.on('timeout', () => request.destroy(Object.assign(new Error('no answer'), { code: 'ETIMEDOUT' })))
     request.on('error', (error: NodeJS.ErrnoException) => resolve({ kind: 'failed', reason: error.code ?? error.message }))
     request.end()

@@ -32,10 +32,20 @@ const SHARE_MS = 0
 /** A server on HTTP/1.1: the adaptor's type also covers its HTTP/2 ones. */
 export type HttpListener = Extract<ReturnType<typeof createAdaptorServer>, { closeAllConnections(): void }>
 
+/** TLS in front of the server. */
+interface HttpTls {
+  /** Called before the server listens. Rejects with configInvalid when the certificates cannot be used. */
+  start(server: HttpListener): Promise<void>
+  /** Reads the certificates again. */
+  reload(): Promise<void>
+  stop(): void
+}
+
 export interface HttpServerOptions {
   readonly host: string
   /** 0 lets the system choose. */
   readonly port: number
+  readonly tls?: HttpTls
   /** For a start that waits when no process listens at the port, and only a connection of this machine has it. */
   readonly whenHeld?: { readonly logger: Logger; nobodyListens(host: string, port: number): Promise<boolean> }
   /** Takes over connections that ask for another protocol, which are closed otherwise. The result ends them. */
@@ -54,8 +64,11 @@ export class HttpServer implements Component {
   constructor(clock: Clock, options: HttpServerOptions, fetch: (request: Request) => Response | Promise<Response>) {
     this.#clock = clock
     this.#options = options
-    const server = createAdaptorServer({ fetch, serverOptions: LIMITS })
+    // Without a default host name the adaptor rejects HTTP/1.0 requests that have no Host header, such as HAProxy's health checks.
+    const server = createAdaptorServer({ fetch, hostname: 'localhost', serverOptions: LIMITS })
     assert('closeAllConnections' in server, 'without a factory of its own the adaptor makes an HTTP/1.1 server')
+    // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
+    server.maxHeadersCount = 0
     answerInTurn(server, new LoopShare(clock, SHARE_MS))
     makeRoom(server)
     this.#endTunnels = options.openTunnel?.(server) ?? (() => undefined)
@@ -63,12 +76,13 @@ export class HttpServer implements Component {
   }
 
   addresses(): readonly string[] {
-    return this.#address === undefined ? [] : [`http ${this.#address}`]
+    return this.#address === undefined ? [] : [`${this.#options.tls === undefined ? 'http' : 'https'} ${this.#address}`]
   }
 
   /** Rejects with addressInUse, or configInvalid for an address that this machine does not have. Waits for a port that a connection of this machine has. */
   async start(): Promise<void> {
-    const { host, port, whenHeld } = this.#options
+    const { host, port, whenHeld, tls } = this.#options
+    if (tls !== undefined) await tls.start(this.#server)
     for (let tries = 1; ; tries++) {
       try {
         return await this.#listen()
@@ -85,6 +99,10 @@ export class HttpServer implements Component {
       }
       await new Promise<void>((resolve) => this.#clock.after(HELD_RETRY_MS, resolve))
     }
+  }
+
+  async reload(): Promise<void> {
+    await this.#options.tls?.reload()
   }
 
   interrupt(): void {
@@ -108,6 +126,7 @@ export class HttpServer implements Component {
 
   async stop(): Promise<void> {
     this.interrupt()
+    this.#options.tls?.stop()
     if (!this.#server.listening) return
     this.#endTunnels()
     const bound = this.#clock.after(STOP_GRACE_MS, () => this.#server.closeAllConnections())

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The listeners that a configuration asks for: those of [mqtt] and [[listener]] for MQTT, and those of [kafka].
-import type { Transport, VerifyClient } from '../port/network.ts'
+import type { ProxyOptions, Transport, VerifyClient } from '../port/network.ts'
 import { type Config, rowPath } from './schema.ts'
 
 /** What a listener says on who is let in. Undefined: what holds for the node. */
@@ -41,6 +41,8 @@ export interface ListenerSettings {
   readonly maxByteRate: number
   /** There for 'tls' and 'wss', unless the configuration is refused for the lack of it. */
   readonly tls: TlsSettings | undefined
+  /** Absent unless it takes client addresses from proxies. */
+  readonly proxy?: ProxyOptions
   /** The key that says where it listens, for messages. */
   readonly hostPath: string
 }
@@ -65,7 +67,7 @@ export const listenersOf = (config: Config): readonly ListenerSettings[] => [...
 
 export const isKafkaOn = ({ kafka }: Config): boolean => kafka.port !== 0 || kafka.tlsPort !== 0
 
-export function kafkaListenersOf({ kafka, mqtt, tls }: Config): readonly ListenerSettings[] {
+export function kafkaListenersOf({ kafka, mqtt, tls, security }: Config): readonly ListenerSettings[] {
   const common = {
     host: kafka.bind,
     path: '',
@@ -75,6 +77,7 @@ export function kafkaListenersOf({ kafka, mqtt, tls }: Config): readonly Listene
     maxMessageRate: 0,
     maxByteRate: 0,
     hostPath: kafka.bind === mqtt.bind ? 'mqtt.bind' : 'kafka.bind',
+    ...proxyOf(security, 'kafka', kafka.proxyProtocol, false),
   }
   const both: readonly ListenerSettings[] = [
     { ...common, name: 'kafka', scheme: 'kafka', transport: 'tcp', port: kafka.port, tls: undefined },
@@ -94,7 +97,7 @@ const portsOf = ({ tcpPort, tlsPort, wsPort, wssPort }: Config['mqtt']): readonl
   ['wss', wssPort],
 ]
 
-function simpleListeners({ mqtt, tls }: Config): readonly ListenerSettings[] {
+function simpleListeners({ mqtt, tls, security }: Config): readonly ListenerSettings[] {
   return portsOf(mqtt).flatMap(([transport, port]): readonly ListenerSettings[] => {
     if (port === 0 || (isTls(transport) && !hasPair(tls))) return []
     const listener = {
@@ -110,12 +113,13 @@ function simpleListeners({ mqtt, tls }: Config): readonly ListenerSettings[] {
       maxByteRate: 0,
       tls: isTls(transport) ? tlsOf({}, tls) : undefined,
       hostPath: 'mqtt.bind',
+      ...proxyOf(security, 'mqtt', mqtt.proxyProtocol, isWebSocket(transport) && mqtt.forwardedFor),
     }
     return [listener]
   })
 }
 
-const furtherListeners = ({ mqtt, tls, listener }: Config): readonly ListenerSettings[] =>
+const furtherListeners = ({ mqtt, tls, listener, security }: Config): readonly ListenerSettings[] =>
   listener.map((row, index) => ({
     name: row.name,
     transport: row.transport,
@@ -129,7 +133,28 @@ const furtherListeners = ({ mqtt, tls, listener }: Config): readonly ListenerSet
     maxByteRate: row.maxByteRate ?? 0,
     tls: isTls(row.transport) ? tlsOf(row, tls) : undefined,
     hostPath: row.bind === undefined ? 'mqtt.bind' : `${rowPath('listener', index)}.bind`,
+    ...proxyOf(
+      security,
+      row.proxyProtocol === undefined ? 'mqtt' : rowPath('listener', index),
+      row.proxyProtocol ?? mqtt.proxyProtocol,
+      isWebSocket(row.transport) && (row.forwardedFor ?? mqtt.forwardedFor),
+    ),
   }))
+
+/** `table`: where proxy_protocol is set for the listener. */
+function proxyOf(
+  { trustedProxies }: Config['security'],
+  table: string,
+  proxyProtocol: boolean,
+  forwardedFor: boolean,
+): Pick<ListenerSettings, 'proxy'> {
+  if (!proxyProtocol && !forwardedFor) return {}
+  return { proxy: { trusted: trustedProxies, protocolKey: proxyProtocol ? `${table}.proxy_protocol` : undefined, forwardedFor } }
+}
+
+/** Undefined when the admin port serves plain HTTP. Operators are not asked for client certificates. */
+export const adminTlsOf = ({ admin, tls }: Config): TlsSettings | undefined =>
+  admin.tls ? tlsOf({}, { ...tls, ca: '', verifyClient: 'none' }) : undefined
 
 export const admissionOf = ({ allowAnonymous, identity, authenticators, sources }: Config['listener'][number]): ListenerAdmission => ({
   allowAnonymous,

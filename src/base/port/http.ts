@@ -12,6 +12,8 @@ export interface HttpRequest {
 
 export interface AdminRequest extends Pick<HttpRequest, 'method' | 'url' | 'headers'> {
   readonly body: string | undefined
+  /** A server certificate in PEM that is accepted whatever its issuer and names. */
+  readonly pinnedCertificate?: Buffer | undefined
   /** Gets an answer that is a stream of events, as it comes; its `body` is empty then. */
   readonly onEvents?: ((text: string) => void) | undefined
 }

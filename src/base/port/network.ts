@@ -34,7 +34,7 @@ export interface ChannelHandler {
 
 export interface Channel {
   readonly transport: Transport
-  /** Peer, for logs and limits: '192.0.2.1:50000'. */
+  /** The client, also behind a trusted proxy, for logs, limits and access rules: '192.0.2.1:50000'. */
   readonly remote: string
   /** The address of this machine to which the peer has connected, without the port. Only channels of TCP and TLS tell it. */
   localHost?(): string | undefined
@@ -93,6 +93,17 @@ interface ListenAddress {
   readonly port: number
   /** Connections that the owner keeps open; many more than that are not even taken through a handshake. Absent for no limit. */
   readonly connectionsMax?: number
+  /** Absent unless client addresses are taken from proxies. */
+  readonly proxy?: ProxyOptions
+}
+
+export interface ProxyOptions {
+  /** Addresses and CIDR ranges of the proxies that are believed. */
+  readonly trusted: readonly string[]
+  /** The configuration key that requires a PROXY protocol header of every connection, for log lines. Undefined when none is expected. */
+  readonly protocolKey: string | undefined
+  /** Whether X-Forwarded-For of WebSocket requests is read. */
+  readonly forwardedFor: boolean
 }
 
 interface TcpOptions {

@@ -37,7 +37,7 @@ export class CertificateFiles {
    * Gives the listener what the files hold now, if they have changed or `force` is set. What cannot be used is logged, once for each change, and
    * the listener goes on with what it has. Certificate and key are seldom replaced in the same instant: the second change makes it good.
    */
-  async refresh(listener: Listener, force: boolean): Promise<void> {
+  async refresh(listener: Pick<Listener, 'setTls'>, force: boolean): Promise<void> {
     if (!force && (await this.#stamp()) === this.#stamps) return
     try {
       listener.setTls(await this.read())

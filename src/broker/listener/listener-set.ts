@@ -2,14 +2,11 @@
 // The listeners of a broker: opened together, closed together, and kept up with their certificates.
 import { must } from '#base/assert'
 import type { ListenerSettings } from '#base/config/listener'
-import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, ListenOptions } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
 import { CertificateFiles } from './certificate-files.ts'
-
-/** How often the files of certificates are looked at. */
-const WATCH_MS = 30_000
+import { CertificateWatch } from './certificate-watch.ts'
 
 /** As the line says that tells where the node can be reached. */
 const SCHEME = Object.freeze({ tcp: 'mqtt', tls: 'mqtts', ws: 'ws', wss: 'wss' })
@@ -26,7 +23,6 @@ const JOINED_BYTES_MIN = 64 * 1024 * 1024
 
 export class ListenerSet {
   readonly #ports: Pick<Ports, 'network' | 'files'>
-  readonly #clock: Clock
   readonly #logger: Logger
   readonly #settings: readonly ListenerSettings[]
   /** Of a message of WebSocket. */
@@ -34,9 +30,7 @@ export class ListenerSet {
   /** Whether everybody who connects by the listener must know a password now. */
   readonly #needsPassword: (settings: ListenerSettings) => boolean
   readonly #open: OpenListener[] = []
-  #watch: Timer | undefined
-  #refreshing: Promise<void> = Promise.resolve()
-  #isStopped = false
+  readonly #watch: CertificateWatch
 
   constructor(
     { network, files, clock, logger }: Pick<Ports, 'network' | 'files' | 'clock' | 'logger'>,
@@ -45,7 +39,7 @@ export class ListenerSet {
     needsPassword: (settings: ListenerSettings) => boolean,
   ) {
     this.#ports = { network, files }
-    this.#clock = clock
+    this.#watch = new CertificateWatch(clock)
     this.#logger = logger
     this.#settings = settings
     this.#webSocketBytesMax = Math.max(JOINED_PACKETS * packetBytesMax, JOINED_BYTES_MIN)
@@ -63,38 +57,24 @@ export class ListenerSet {
       const entry = await this.#create(settings)
       await entry.listener.start((channel) => accept(channel, settings))
       this.#open.push(entry)
+      if (entry.certificates !== undefined) this.#watch.add(entry.listener, entry.certificates)
     }
-    this.#armWatch()
   }
 
   async stop(): Promise<void> {
-    this.#isStopped = true
-    this.#watch?.cancel()
+    this.#watch.stop()
     await Promise.all(this.#open.map(({ listener }) => listener.stop()))
   }
 
   /** Reads all certificates again, changed or not. Never rejects because of what it finds. */
   refresh(): Promise<void> {
-    return this.#refresh(true)
-  }
-
-  /** One at a time: an older reading must not win over a newer one. */
-  #refresh(force: boolean): Promise<void> {
-    this.#refreshing = this.#refreshing.then(async () => {
-      for (const { listener, certificates } of this.#open) if (!this.#isStopped) await certificates?.refresh(listener, force)
-    })
-    return this.#refreshing
-  }
-
-  #armWatch(): void {
-    if (this.#isStopped || this.#open.every(({ certificates }) => certificates === undefined)) return
-    this.#watch = this.#clock.after(WATCH_MS, () => void this.#refresh(false).then(() => this.#armWatch()))
+    return this.#watch.refresh()
   }
 
   async #create(settings: ListenerSettings): Promise<OpenListener> {
     const { network, files } = this.#ports
-    const { host, port, connectionsMax, transport, tls } = settings
-    const address = { host, port, connectionsMax }
+    const { host, port, connectionsMax, transport, tls, proxy } = settings
+    const address = { host, port, connectionsMax, ...(proxy && { proxy }) }
     const webSocket = {
       path: settings.path,
       origins: settings.origins,

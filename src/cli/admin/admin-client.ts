@@ -114,7 +114,8 @@ function unreachable(url: string, reason: string): string {
   if (reason === 'ECONNREFUSED') return `nothing answers at ${url}: is the node running? ${advice}`
   if (reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') return `the host of ${url} is not known. ${advice}`
   if (/^HPE_|^ECONNRESET|^EPIPE/.test(reason)) return `${url} does not speak HTTP: it may be the port of MQTT. ${advice}`
-  if (/CERT|SIGNATURE|TLS|SSL|EPROTO/.test(reason))
+  if (/^EPROTO|WRONG_VERSION_NUMBER/.test(reason)) return `${url} does not speak TLS (${reason}): use http://, or set admin.tls on the node`
+  if (/CERT|SIGNATURE|TLS|SSL/.test(reason))
     return `the certificate of ${url} is not accepted (${reason}): NODE_EXTRA_CA_CERTS names a file of your authority`
   return `${url} does not answer (${reason}). ${advice}`
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A listener on a port of this machine. Below are TCP or TLS, above them bare MQTT or WebSocket, in all four combinations.
+
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { joinAddress } from '#base/address'
@@ -10,18 +11,19 @@ import { dropLeftovers } from '../tls/handshake-leftovers.ts'
 import { TlsFront } from '../tls/tls-front.ts'
 import { WebSocketFront } from '../web-socket/web-socket-front.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
-import { HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
+import { ProxyFront } from './proxy-front.ts'
+import { type AdmissionGate, HANDSHAKES_MAX, HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
 import { SocketChannel } from './socket-channel.ts'
 import type { SocketCount } from './socket-count.ts'
 
-/** Connections in a handshake, beside those that the owner keeps open. */
-const HANDSHAKES_MAX = 4096
-
 const TOO_MANY = Object.freeze({ code: 'EMFILE', message: 'too many sockets for the limit on open files' })
+const ADMIT_ALL: AdmissionGate = (_socket, proceed) => proceed()
 
 export class NodeListener implements Listener {
   readonly #options: ListenOptions
   readonly #sockets: SocketCount
+  readonly #gate: AdmissionGate
+  readonly #proxy: ProxyFront | undefined
   readonly #tls: TlsFront | undefined
   readonly #webSocket: WebSocketFront | undefined
   readonly #server: Server
@@ -30,13 +32,16 @@ export class NodeListener implements Listener {
   #isStopped = false
 
   /** Throws configInvalid when the certificates cannot be used. */
-  constructor(options: ListenOptions, sockets: SocketCount, logger: Logger) {
+  constructor(options: ListenOptions, sockets: SocketCount, logger: Logger, gate = ADMIT_ALL) {
+    const { proxy } = options
     this.#options = options
     this.#sockets = sockets
     this.#acceptFailures = new AcceptFailures(logger)
+    this.#gate = gate
+    this.#proxy = proxy?.protocolKey === undefined ? undefined : new ProxyFront(proxy.trusted, proxy.protocolKey, logger)
     this.#tls =
       'tls' in options ? new TlsFront({ ...options, protocol: options.transport === 'tls' ? 'mqtt' : 'http/1.1' }, logger) : undefined
-    this.#webSocket = 'webSocket' in options ? new WebSocketFront(options, logger) : undefined
+    this.#webSocket = 'webSocket' in options ? new WebSocketFront(options, logger, gate) : undefined
     this.#server = createServer({ noDelay: true, highWaterMark: HIGH_WATER_BYTES, allowHalfOpen: true })
     if (options.connectionsMax !== undefined) this.#server.maxConnections = options.connectionsMax + HANDSHAKES_MAX
     this.#address = joinAddress(options.host, options.port)
@@ -74,10 +79,11 @@ export class NodeListener implements Listener {
   /** Serves what `take` brings, and binds no port. */
   serve(accept: (channel: Channel) => ChannelHandler): void {
     const tls = this.#tls
+    const begin = (socket: Socket): void => (tls === undefined ? this.#open(socket, undefined, accept) : tls.take(socket))
     this.#server.on('connection', (socket: Socket) => {
       if (!this.#admit(socket)) return
-      if (tls === undefined) this.#open(socket, undefined, accept)
-      else tls.take(socket)
+      if (this.#proxy === undefined) begin(socket)
+      else this.#proxy.take(socket, () => begin(socket))
     })
     tls?.server.on('secureConnection', (socket: TLSSocket) => {
       const admission = tls.admit(socket)
@@ -98,6 +104,6 @@ export class NodeListener implements Listener {
     // A handshake may end after the listener has been stopped.
     if (this.#isStopped) socket.destroy()
     else if (this.#webSocket !== undefined) this.#webSocket.take(socket, certificate, accept)
-    else SocketChannel.open(socket, this.#tls === undefined ? 'tcp' : 'tls', certificate, accept)
+    else this.#gate(socket, () => SocketChannel.open(socket, this.#tls === undefined ? 'tcp' : 'tls', certificate, accept))
   }
 }

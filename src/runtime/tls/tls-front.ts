@@ -1,21 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // The TLS side of a listener: handshakes, choice of the certificate, and who may come in.
+
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate, TlsMaterial, VerifyClient } from '#base/port/network'
+import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
 import { Complaint } from '../complaint.ts'
 import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from '../socket/socket.ts'
 import { clientCertificateOf } from './client-certificate.ts'
 import { contextFor, type Identities, prepareIdentities } from './tls-material.ts'
 
 const COMPLAINT_MS_MIN = 60_000
+/** Content type of the record with which every TLS connection begins. */
+const HANDSHAKE_RECORD = 0x16
 
 export interface TlsFrontOptions {
   readonly tls: TlsMaterial
   readonly verifyClient: VerifyClient
   /** What is spoken inside, as ALPN names it. A client that asks for something else by name is refused (RFC 7301). */
   readonly protocol: 'mqtt' | 'http/1.1'
+  /** Sent to a peer that does not speak TLS, before it is disconnected. */
+  readonly plaintextAnswer?: string
 }
 
 /** What `admit` found. */
@@ -29,12 +35,16 @@ export class TlsFront {
   readonly server: Server
   readonly #verifyClient: VerifyClient
   readonly #complaint: Complaint
+  readonly #unexpectedHeader: Complaint
+  readonly #plaintextAnswer: string | undefined
   #identities: Identities
 
   /** Throws configInvalid. */
-  constructor({ tls, verifyClient, protocol }: TlsFrontOptions, logger: Logger) {
+  constructor({ tls, verifyClient, protocol, plaintextAnswer }: TlsFrontOptions, logger: Logger) {
     this.#verifyClient = verifyClient
     this.#complaint = new Complaint(logger, 'info', 'a TLS handshake failed', COMPLAINT_MS_MIN)
+    this.#unexpectedHeader = new Complaint(logger, 'warn', UNEXPECTED_PROXY_HEADER, COMPLAINT_MS_MIN)
+    this.#plaintextAnswer = plaintextAnswer
     this.#identities = prepareIdentities(tls)
     this.server = createServer({
       ...this.#identities.options,
@@ -61,6 +71,9 @@ export class TlsFront {
       stopTimer()
       if (socket.destroyed) return
       if (socket.readableLength === 0) return this.#fail(socket, 'socket hang up')
+      const first = socket.read() as Buffer
+      if (first[0] !== HANDSHAKE_RECORD) return this.#refusePlaintext(socket, first)
+      socket.unshift(first)
       socket.off('error', failed).off('close', stopTimer)
       this.server.emit('connection', socket)
     })
@@ -81,6 +94,13 @@ export class TlsFront {
     // Optional means that there may be none, not that it may be anybody's.
     this.#fail(socket, String(socket.authorizationError))
     return REFUSED
+  }
+
+  #refusePlaintext(socket: Socket, first: Buffer): void {
+    if (this.#plaintextAnswer !== undefined) socket.write(this.#plaintextAnswer)
+    if (resemblesProxyHeader(first)) this.#unexpectedHeader.say({ remote: remoteOf(socket), port: socket.localPort })
+    else this.#complaint.say({ remote: remoteOf(socket), error: 'the client does not speak TLS' })
+    socket.destroySoon()
   }
 
   #fail(socket: Socket, error: string): void {

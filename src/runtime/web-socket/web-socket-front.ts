@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The HTTP side of a WebSocket listener: takes sockets, and makes channels of those that ask for an upgrade as they should.
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Logger } from '#base/port/logger'
-import type { Channel, ChannelHandler, ClientCertificate, WebSocketOptions } from '#base/port/network'
+import type { Channel, ChannelHandler, ClientCertificate, ProxyOptions, WebSocketOptions } from '#base/port/network'
+import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
 import { Complaint } from '../complaint.ts'
-import { destroySocket, HANDSHAKE_MS_MAX, remoteOf } from '../socket/socket.ts'
+import { ForwardedFor } from '../socket/forwarded-for.ts'
+import { type AdmissionGate, clientOf, destroyQuietly, destroySocket, HANDSHAKE_MS_MAX, remoteOf, setClient } from '../socket/socket.ts'
 import { WebSocketChannel } from './web-socket-channel.ts'
 import { acceptanceOf, pathOf, pathRefusal, type Refusal, refusalOf, UNAVAILABLE, UPGRADE_REQUIRED } from './web-socket-request.ts'
 
@@ -17,6 +20,7 @@ const TOLD_LENGTH_MAX = 200
 export interface WebSocketFrontOptions {
   readonly transport: 'ws' | 'wss'
   readonly webSocket: WebSocketOptions
+  readonly proxy?: ProxyOptions
 }
 
 /** What is known of a socket until its upgrade. */
@@ -37,17 +41,28 @@ export class WebSocketFront {
   /** By the reason: one must not keep another from being told. */
   readonly #refusals = new Map<string, Complaint>()
   readonly #logger: Logger
+  readonly #gate: AdmissionGate
+  readonly #forwardedFor: ForwardedFor | undefined
   /** Never listens: it is given sockets, and parses the requests on them. */
   readonly #http: Server
   #isStopped = false
 
-  constructor(options: WebSocketFrontOptions, logger: Logger) {
+  constructor(options: WebSocketFrontOptions, logger: Logger, gate: AdmissionGate) {
     this.#options = options
     this.#logger = logger
+    this.#gate = gate
+    this.#forwardedFor = options.proxy?.forwardedFor === true ? new ForwardedFor(options.proxy.trusted, logger) : undefined
     this.#http = createServer((request, response) => this.#answerPlain(request, response))
+    // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
+    this.#http.maxHeadersCount = 0
     this.#http.on('upgrade', (request, socket: Duplex, head) => this.#upgrade(request, socket as Socket, head))
-    // Answering what is no HTTP would only tell a scanner more.
-    this.#http.on('clientError', (_error, socket) => socket.destroy())
+    const unexpectedHeader = new Complaint(logger, 'warn', UNEXPECTED_PROXY_HEADER, COMPLAINT_MS_MIN)
+    this.#http.on('clientError', ({ rawPacket }: Error & { readonly rawPacket?: Buffer }, socket: Socket) => {
+      if (rawPacket !== undefined && resemblesProxyHeader(rawPacket))
+        unexpectedHeader.say({ remote: remoteOf(socket), port: socket.localPort })
+      // Answering what is no HTTP would only tell a scanner more.
+      socket.destroy()
+    })
   }
 
   /** Waits for the upgrade, for a while, and tells `accept` of it. */
@@ -72,6 +87,7 @@ export class WebSocketFront {
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
+    if (this.#forwardedFor !== undefined) setClient(socket, { ...clientOf(socket), host: this.#forwardedFor.hostOf(request) })
     const refusal = this.#isStopped ? UNAVAILABLE : refusalOf(request, this.#options.webSocket)
     if (refusal !== undefined) {
       const { status, reason } = refusal
@@ -81,7 +97,7 @@ export class WebSocketFront {
       socket.resume()
       return
     }
-    this.#open(request, socket, head)
+    this.#gate(socket, () => this.#open(request, socket, head))
   }
 
   #tellRefused({ status, reason }: Refusal, request: IncomingMessage, socket: Socket): void {
@@ -120,11 +136,6 @@ const headersOf = ({ headers, reason }: Refusal): Readonly<Record<string, string
 function formatHead(status: number, headers: Readonly<Record<string, string>>): string {
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`
-}
-
-/** Before the upgrade nobody is told of errors. 'close' follows. */
-function destroyQuietly(this: Socket): void {
-  this.destroy()
 }
 
 function giveUp(this: AttemptingSocket): void {

@@ -1,18 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lets pages of the admin port speak MQTT: the content policy of the console allows them no other port. Passes a WebSocket on to the listener for them, byte
-// for byte, for callers who may publish by the admin API anyway. They log in there as any client does, and come from this machine.
+// for byte, for callers who may publish by the admin API anyway. They log in there as any client does. A listener that accepts forwarded addresses is told
+// the caller's; to any other listener they come from this machine.
 //
 // The token stands among the subprotocols, since a browser sends no header of the page's own: 'mqtt, token.TOKEN'.
+
 import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { hostOf } from '#base/address'
+import type { ProxyOptions } from '#base/port/network'
+import { formatProxyHeader } from '#base/proxy/proxy-header'
+import { FORWARDED_FOR } from '../socket/forwarded-for.ts'
+import { clientOf } from '../socket/socket.ts'
 
 export interface TunnelOptions {
   /** Asked at the beginning, and again and again while the tunnel is open. */
   readonly mayPass: (token: string, address: string) => boolean
   /** 'host:port' of the listener for WebSocket; undefined when there is none. */
   readonly target: () => string | undefined
+  /** How that listener learns client addresses. */
+  readonly targetProxy?: ProxyOptions | undefined
+  /** The caller's host. By default the peer of the connection. */
+  readonly addressOf?: (request: IncomingMessage) => string
 }
 
 const PATH = '/mqtt'
@@ -23,13 +33,13 @@ const CHECK_MS = 15_000
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::']
 
 /** The result ends all that is open. */
-export function openTunnel(server: Server, { mayPass, target }: TunnelOptions): () => void {
+export function openTunnel(server: Server, { mayPass, target, targetProxy, addressOf }: TunnelOptions): () => void {
   const open = new Set<Duplex>()
   server.on('upgrade', (request: IncomingMessage, outer: Duplex, head: Buffer) => {
     outer.on('error', () => outer.destroy())
     const offered = request.headers['sec-websocket-protocol']?.split(',').map((name) => name.trim()) ?? []
     const token = offered.find((name) => name.startsWith(TOKEN_PREFIX))?.slice(TOKEN_PREFIX.length) ?? ''
-    const remote = request.socket.remoteAddress ?? ''
+    const remote = addressOf?.(request) ?? clientOf(request.socket).host
     const address = target()
     if (request.url !== PATH) refuse(outer, 404)
     else if (!mayPass(token, remote)) refuse(outer, 401)
@@ -41,7 +51,7 @@ export function openTunnel(server: Server, { mayPass, target }: TunnelOptions): 
         clearInterval(timer)
         open.delete(outer)
       })
-      join(outer, connectTo(address), headOf(request), head)
+      join(outer, connectTo(address), headOf(request, remote, targetProxy), head)
     }
   })
   return () => {
@@ -58,14 +68,16 @@ function connectTo(address: string): Socket {
   return connect({ host: ANY_HOST.includes(host) ? 'localhost' : host, port: Number(address.slice(address.lastIndexOf(':') + 1)) })
 }
 
-/** The request as it came, but for the token. */
-function headOf({ rawHeaders }: IncomingMessage): string {
-  const lines: string[] = []
+/** The request as it came, without the token and the caller's own X-Forwarded-For, which the listener would believe because this node sends it. */
+function headOf({ rawHeaders, socket }: IncomingMessage, host: string, proxy: ProxyOptions | undefined): string {
+  const proxyHeader = proxy?.protocolKey === undefined ? '' : formatProxyHeader({ ...clientOf(socket), host })
+  const lines = proxy?.forwardedFor === true && proxyHeader === '' ? [`${FORWARDED_FOR}: ${host}`] : []
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at] ?? ''
+    if (name.toLowerCase() === FORWARDED_FOR) continue
     lines.push(`${name}: ${name.toLowerCase() === 'sec-websocket-protocol' ? 'mqtt' : rawHeaders[at + 1]}`)
   }
-  return `GET ${PATH} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n`
+  return `${proxyHeader}GET ${PATH} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n`
 }
 
 function join(outer: Duplex, inner: Socket, request: string, head: Buffer): void {

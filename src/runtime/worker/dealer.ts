@@ -6,6 +6,8 @@ export interface Dealt {
   readonly isHere: boolean
   /** A worker has it. */
   passed(): void
+  /** The worker has learnt the client's address from a proxy, and waits for `answer`. */
+  identified?(remote: string, answer: (isAdmitted: boolean) => void): void
   onClose(): void
 }
 
@@ -68,6 +70,10 @@ export class Dealer<C extends Dealt> {
   taken(taker: Taker<C>, ids: readonly number[]): void {
     const connections = this.#connectionsOf(taker)
     for (const id of ids) connections?.get(id)?.passed()
+  }
+
+  find(taker: Taker<C>, id: number): C | undefined {
+    return this.#connectionsOf(taker)?.get(id)
   }
 
   /** Connections of a worker are closed. */

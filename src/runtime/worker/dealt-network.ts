@@ -5,7 +5,7 @@ import { joinAddress } from '#base/address'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial, Transport } from '#base/port/network'
 import { AcceptFailures, bindServer } from '../socket/bound-server.ts'
-import { remoteOf } from '../socket/socket.ts'
+import { HANDSHAKES_MAX, remoteOf } from '../socket/socket.ts'
 import { prepareIdentities } from '../tls/tls-material.ts'
 import { Dealer } from './dealer.ts'
 
@@ -60,9 +60,13 @@ class DealtListener implements Listener {
   }
 
   async start(accept: (channel: Channel) => ChannelHandler): Promise<void> {
-    const { transport } = this.#options
+    const { transport, proxy } = this.#options
+    // Proxied connections wait for a worker before the owner's limits apply.
+    if (proxy !== undefined) this.#server.maxConnections = HANDSHAKES_MAX
     this.#server.on('connection', (socket: Socket) => {
-      new DealtConnection(socket, transport, this.#index, this.#dealer).open(accept)
+      const connection = new DealtConnection(socket, transport, this.#index, this.#dealer, accept)
+      if (proxy === undefined) connection.open()
+      else this.#dealer.deal(connection)
     })
     this.#address = await bindServer(this.#server, this.#options, new AcceptFailures(this.#logger))
   }
@@ -77,18 +81,31 @@ class DealtListener implements Listener {
   }
 }
 
-/** A connection that a worker serves, or will serve. Its owner here can hold it back and close it until then, and is told when it is over. */
+/**
+ * A connection that a worker serves, or will serve. Its owner here can hold it back and close it until then, and is told when it is over.
+ * Behind a proxy the order is reversed: a worker gets the socket first and reads the client's address, and only then is the owner asked (D-092).
+ */
 export class DealtConnection implements Channel {
   readonly certificate = undefined
   readonly transport: Transport
-  readonly remote: string
+  remote: string
   readonly listener: number
   #socket: Socket | undefined
   readonly #dealer: Dealer<DealtConnection>
   #handler: ChannelHandler | undefined
+  readonly #accept: (channel: Channel) => ChannelHandler
+  /** Set while a worker waits for the owner's decision. */
+  #answer: ((isAdmitted: boolean) => void) | undefined
   #isHeld = false
 
-  constructor(socket: Socket, transport: Transport, listener: number, dealer: Dealer<DealtConnection>) {
+  constructor(
+    socket: Socket,
+    transport: Transport,
+    listener: number,
+    dealer: Dealer<DealtConnection>,
+    accept: (channel: Channel) => ChannelHandler,
+  ) {
+    this.#accept = accept
     this.#socket = socket
     this.transport = transport
     this.remote = remoteOf(socket)
@@ -98,9 +115,16 @@ export class DealtConnection implements Channel {
     socket.on('error', ignore)
   }
 
-  open(accept: (channel: Channel) => ChannelHandler): void {
-    this.#handler = accept(this)
-    if (!this.#isHeld) this.#deal()
+  open(): void {
+    this.#handler = this.#accept(this)
+    if (!this.#isHeld) this.#admit()
+  }
+
+  identified(remote: string, answer: (isAdmitted: boolean) => void): void {
+    this.passed()
+    this.remote = remote
+    this.#answer = answer
+    this.open()
   }
 
   /** Undefined once a worker has it, or when the connection was closed before. */
@@ -114,7 +138,8 @@ export class DealtConnection implements Channel {
 
   /** A worker has the socket. This closes it for this process alone. */
   passed(): void {
-    this.destroy()
+    this.#socket?.destroy()
+    this.#socket = undefined
   }
 
   onClose(): void {
@@ -134,7 +159,7 @@ export class DealtConnection implements Channel {
   resume(): void {
     if (!this.#isHeld) return
     this.#isHeld = false
-    this.#deal()
+    this.#admit()
   }
 
   end(): void {
@@ -142,12 +167,18 @@ export class DealtConnection implements Channel {
   }
 
   destroy(): void {
-    this.#socket?.destroy()
-    this.#socket = undefined
+    this.passed()
+    this.#decide(false)
   }
 
-  #deal(): void {
+  #admit(): void {
     if (this.#socket !== undefined) this.#dealer.deal(this)
+    else this.#decide(true)
+  }
+
+  #decide(isAdmitted: boolean): void {
+    this.#answer?.(isAdmitted)
+    this.#answer = undefined
   }
 }
 

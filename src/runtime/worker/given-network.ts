@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The listeners of a worker: they are bound to no port, and serve the sockets that the node has accepted.
+
 import type { Socket } from 'node:net'
+import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial } from '#base/port/network'
 import { NodeListener } from '../socket/node-listener.ts'
+import { type AdmissionGate, destroyQuietly, plainSocketOf, remoteOf } from '../socket/socket.ts'
 import { SocketCount } from '../socket/socket-count.ts'
 import type { FromWorker } from './messages.ts'
 
@@ -24,6 +27,8 @@ export class GivenNetwork implements Network {
   readonly #sockets: SocketCount
   readonly #listeners: GivenListener[] = []
   readonly #tell: (message: FromWorker) => void
+  /** Proxied clients that wait for the node's decision, by id. */
+  readonly #pending = new Map<number, (isAdmitted: boolean) => void>()
   #taken: number[] = []
   #left: number[] = []
   #isTelling = false
@@ -36,7 +41,8 @@ export class GivenNetwork implements Network {
   }
 
   listener(options: ListenOptions): Listener {
-    const listener = new GivenListener(new NodeListener(options, this.#sockets, this.#logger))
+    const gate: AdmissionGate = (socket, proceed) => this.#askNode(socket, () => (listener.isStopped ? socket.destroy() : proceed()))
+    const listener = new GivenListener(new NodeListener(options, this.#sockets, this.#logger, options.proxy && gate))
     this.#listeners.push(listener)
     return listener
   }
@@ -53,7 +59,27 @@ export class GivenNetwork implements Network {
     else taker.take(socket)
   }
 
+  /** The node's decision about a proxied client. */
+  decide(id: number, isAdmitted: boolean): void {
+    this.#pending.get(id)?.(isAdmitted)
+    this.#pending.delete(id)
+  }
+
+  /** Connection limits hold for all workers together, so the node applies them, to the address that only this worker has seen. */
+  #askNode(socket: Socket, proceed: () => void): void {
+    const id = must((plainSocketOf(socket) as ClientSocket)[CLIENT], 'every socket of a worker comes from its node')
+    socket.on('error', destroyQuietly)
+    this.#pending.set(id, (isAdmitted) => {
+      if (isAdmitted && socket.readable) {
+        socket.off('error', destroyQuietly)
+        proceed()
+      } else socket.destroy()
+    })
+    this.#tell({ kind: 'identified', id, remote: remoteOf(socket) })
+  }
+
   static left(network: GivenNetwork, id: number): void {
+    network.#pending.delete(id)
     network.#left.push(id)
     network.#tellSoon()
   }
@@ -72,6 +98,7 @@ export class GivenNetwork implements Network {
 }
 
 class GivenListener implements Listener {
+  isStopped = false
   readonly #inner: NodeListener
 
   constructor(inner: NodeListener) {
@@ -91,6 +118,7 @@ class GivenListener implements Listener {
   }
 
   stop(): Promise<void> {
+    this.isStopped = true
     return this.#inner.stop()
   }
 

@@ -8,6 +8,8 @@ export type ToWorker =
   | ({ readonly kind: 'configuration' } & WorkerOrder)
   /** Comes with the socket. `listener`: counted from 0, in the order in which the broker opens them. */
   | { readonly kind: 'client'; readonly id: number; readonly listener: number }
+  /** Answers 'identified': whether the client is within the connection limits of the node. */
+  | { readonly kind: 'admission'; readonly id: number; readonly isAdmitted: boolean }
   /** Asks for the metrics of the worker. */
   | { readonly kind: 'measure'; readonly question: number }
   /** `isAlone`: no other node stays for its clients. */
@@ -19,6 +21,8 @@ export type FromWorker =
   | { readonly kind: 'ready' }
   /** Clients whose sockets the worker has, which it says before it reads from them, and clients that have left. */
   | { readonly kind: 'clients'; readonly taken: readonly number[]; readonly left: readonly number[] }
+  /** The real address of a client behind a proxy. The worker waits for 'admission' before it serves the client. */
+  | { readonly kind: 'identified'; readonly id: number; readonly remote: string }
   | { readonly kind: 'measured'; readonly question: number; readonly text: string }
 
 export interface WorkerOrder {

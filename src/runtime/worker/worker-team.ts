@@ -148,6 +148,9 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
     } else if (message.kind === 'clients') {
       this.#dealer.taken(worker, message.taken)
       this.#dealer.left(worker, message.left)
+    } else if (message.kind === 'identified') {
+      const { id, remote } = message
+      this.#dealer.find(worker, id)?.identified?.(remote, (isAdmitted) => worker.tell({ kind: 'admission', id, isAdmitted }))
     } else this.#options.told(message)
   }
 

@@ -12,6 +12,7 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
   return [
     ...checkExposure(config, [...listeners, ...kafkaListenersOf(config)], isSet),
     ...checkTls(config),
+    ...checkTrustedProxies(config, [...listeners, ...kafkaListenersOf(config)]),
     ...config.listener.flatMap((row, index) => checkRow(row, further[index] as ListenerSettings, rowPath('listener', index))),
     ...checkNames(config),
   ]
@@ -19,23 +20,38 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
 
 /** A listener that others can reach, without authentication, must have been asked for. */
 function checkExposure(
-  { security, authentication }: Config,
+  { security, authentication, listener: rows }: Config,
   listeners: readonly ListenerSettings[],
   isSet: (path: string) => boolean,
 ): readonly Conflict[] {
   if (isSet('security.allow_anonymous') || security.users.length > 0 || hasOutsideSources(authentication)) return []
-  const expected =
-    'a loopback address such as "127.0.0.1", because clients need no credentials; give [[security.users]], or to let anyone who reaches this address connect, set security.allow_anonymous = true'
-  const exposed = listeners
-    .filter(({ host, admission }) => !isLoopback(host) && admission.allowAnonymous === undefined)
-    .map(({ hostPath }) => hostPath)
-  return [...new Set(exposed)].map((path) => ({ path, expected }))
+  const reason =
+    'because clients need no credentials; give [[security.users]], or to let anyone who reaches this address connect, set security.allow_anonymous = true'
+  const forwardedKeyOf = (name: string): string => {
+    const index = rows.findIndex((row) => row.name === name && row.forwardedFor === true)
+    return `${index === -1 ? 'mqtt' : rowPath('listener', index)}.forwarded_for`
+  }
+  const exposed = new Map<string, string>()
+  for (const { name, host, hostPath, admission, proxy } of listeners) {
+    if (admission.allowAnonymous !== undefined) continue
+    if (!isLoopback(host)) exposed.set(hostPath, `a loopback address such as "127.0.0.1", ${reason}`)
+    // A proxy brings clients of other machines to a loopback address too.
+    else if (proxy !== undefined) exposed.set(proxy.protocolKey ?? forwardedKeyOf(name), `false, ${reason}`)
+  }
+  return [...exposed].map(([path, expected]) => ({ path, expected }))
 }
 
-function checkTls({ tls, kafka }: Config): readonly Conflict[] {
+function checkTrustedProxies({ security, admin }: Config, listeners: readonly ListenerSettings[]): readonly Conflict[] {
+  const isNeeded = admin.forwardedFor || listeners.some(({ proxy }) => proxy !== undefined)
+  if (!isNeeded || security.trustedProxies.length > 0) return []
+  return [{ path: 'security.trusted_proxies', expected: 'at least one address, because proxy_protocol or forwarded_for is on' }]
+}
+
+function checkTls({ tls, kafka, admin }: Config): readonly Conflict[] {
   if (tls.cert === '' && tls.key !== '') return [{ path: 'tls.cert', expected: 'a certificate, because tls.key is set' }]
   if (tls.cert !== '' && tls.key === '') return [{ path: 'tls.key', expected: 'a private key, because tls.cert is set' }]
   if (tls.cert === '' && kafka.tlsPort !== 0) return [{ path: 'kafka.tls_port', expected: '0, or a certificate in tls.cert and tls.key' }]
+  if (tls.cert === '' && admin.tls) return [{ path: 'admin.tls', expected: 'false, or a certificate in tls.cert and tls.key' }]
   if (tls.verifyClient === 'none' || tls.ca !== '') return []
   return [{ path: 'tls.ca', expected: `a file, because tls.verify_client is "${tls.verifyClient}"` }]
 }
@@ -47,6 +63,8 @@ function checkRow(row: Config['listener'][number], settings: ListenerSettings, p
   if (!isWebSocket(transport) && (row.path !== undefined || row.origins !== undefined)) {
     return fail(`neither path nor origins, because "${transport}" is no WebSocket`)
   }
+  if (!isWebSocket(transport) && row.forwardedFor === true)
+    return fail(`proxy_protocol instead of forwarded_for, because "${transport}" is no WebSocket`)
   if (!isTls(transport)) {
     const isSecured = [row.cert, row.key, row.ca, row.verifyClient, row.identity].some((value) => value !== undefined)
     return isSecured ? fail(`none of cert, key, ca, verify_client and identity, because "${transport}" is without TLS`) : []

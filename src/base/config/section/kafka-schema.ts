@@ -22,6 +22,10 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
     ...ADVERTISED,
     text: 'Host, or host:port, for clients that come in by tls_port. Empty: the host of advertised_address, with tls_port.',
   }),
+  proxyProtocol: boolean({
+    default: false,
+    text: 'Whether both ports take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
+  }),
   connectionsMax: integer({ default: 10_000, min: 1, max: 1_000_000, text: 'Connections of each of the two ports.' }),
   plainWithoutTls: boolean({
     default: false,

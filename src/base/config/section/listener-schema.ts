@@ -31,6 +31,14 @@ export const SIMPLE_LISTENERS = {
     ...PATH,
     text: 'Path of WebSocket requests, beside "/mqtt" and "/", which are always served; any other is answered with 404.',
   }),
+  proxyProtocol: boolean({
+    default: false,
+    text: 'Whether the MQTT listeners take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
+  }),
+  forwardedFor: boolean({
+    default: false,
+    text: 'Whether the WebSocket listeners take client addresses from the X-Forwarded-For header of security.trusted_proxies. Only for proxies that set this header on every request.',
+  }),
 }
 
 export const TLS = section(
@@ -78,6 +86,8 @@ export const LISTENERS = tables('A further listener, beside those of [mqtt].', {
       text: 'For ws and wss, as mqtt.ws_origins, which holds when it is left out.',
     }),
   ),
+  proxyProtocol: optional(boolean({ example: true, text: 'As mqtt.proxy_protocol, which holds when it is left out.' })),
+  forwardedFor: optional(boolean({ example: false, text: 'For ws and wss, as mqtt.forwarded_for, which holds when it is left out.' })),
   cert: optional(
     text({ example: 'tls/gateway.crt', ...FILE, text: 'For tls and wss, with key: as tls.cert, which holds when it is left out.' }),
   ),

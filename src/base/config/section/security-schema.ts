@@ -7,6 +7,11 @@ import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, duration, integer, integers, optional, section, tables, text, texts } from '../key.ts'
 import { FLAPPING } from './operation-schema.ts'
 
+const NETWORK = {
+  pattern: { test: (network: string) => parseIpNetwork(network) !== undefined },
+  expected: 'an IP address, or a network in CIDR notation',
+} as const
+
 const NAME = {
   // Compared in one form, however its characters are composed here and by the client.
   pattern: { test: (name: string): boolean => name.length <= 1024 && (saslprep(name) ?? '') !== '' },
@@ -61,8 +66,7 @@ const ACL = tables(
     ip: optional(
       texts({
         example: ['192.0.2.0/24', '2001:db8::/32'],
-        pattern: { test: (network) => parseIpNetwork(network) !== undefined },
-        expected: 'an IP address, or a network in CIDR notation',
+        ...NETWORK,
         text: 'Addresses that clients come from.',
       }),
     ),
@@ -94,6 +98,11 @@ export const SECURITY = section('Who may connect, and what they may do.', {
     default: true,
     reload: true,
     text: 'Whether a session belongs to the user who began it: as long as it lasts, and the user exists, no other user and no client without a name can connect with its client id. Superusers can. Has no effect without users.',
+  }),
+  trustedProxies: texts({
+    default: ['127.0.0.0/8', '::1'],
+    ...NETWORK,
+    text: 'Load balancers and proxies that may report client addresses, where proxy_protocol or forwarded_for is on.',
   }),
   loginAttemptsMax: integer({
     default: 5,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether the size that a request announces is acceptable. A client of another protocol shows here too: its first four bytes are taken for a size.
+import { resemblesProxyHeader } from '#base/proxy/proxy-header'
 import { SMALL_BYTES } from './intake.ts'
 
 const HTTP_BEGINNINGS = ['GET ', 'POST', 'PUT ', 'HEAD', 'DELE', 'OPTI', 'PRI ']
@@ -21,6 +22,7 @@ function strangerOf(size: number): string | undefined {
   bytes.writeInt32BE(size)
   if (bytes[0] === 0x16 && bytes[1] === 0x03)
     return 'its client speaks TLS, and this port does not: use kafka.tls_port, or turn TLS off in the client'
+  if (resemblesProxyHeader(bytes)) return 'it sent a PROXY protocol header that this port does not expect (kafka.proxy_protocol)'
   if (HTTP_BEGINNINGS.includes(bytes.toString('latin1'))) return 'its client speaks HTTP, and this port is for Kafka clients'
   return bytes[0] === 0x10 && bytes[1] !== 0 ? 'its client seems to speak MQTT, and this port is for Kafka clients' : undefined
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // One client connection: what arrives is handed to the rule of its packet, and every way in which the connection can end is here.
+
 import { hostOf } from '#base/address'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
+import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
 import type { DisconnectCause, Pausable, TracedConnection } from '#broker'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import {
@@ -103,7 +105,8 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     metrics.bytesReceived.add(chunk.length)
     const heard = this.#reader.packetCount
     this.#hold?.expect(chunk.length)
-    this.#reader.push(chunk)
+    if (heard === 0 && this.#reader.keptBytes === 0 && resemblesProxyHeader(chunk)) this.#refuse(UNEXPECTED_PROXY_HEADER)
+    else this.#reader.push(chunk)
     this.#liveness.heard(chunk.length, this.#reader.packetCount > heard)
     if (this.#session !== undefined && !this.#ended) this.#intake.review(chunk.length)
     else if (this.#reader.keptBytes > AHEAD_BYTES_MAX) this.#channel.pause()

@@ -170,3 +170,31 @@ describe('relations between the keys of listeners', () => {
     config(row('transport = "ws"\norigins = ["http://localhost:3000", "app://x"]\npath = "/a/b-c"'))
   })
 })
+
+describe('listeners behind proxies', () => {
+  const row = (lines: string): string => `[[listener]]\nname = "x"\nport = 1000\n${lines}\n`
+  const OPEN = '[security]\nallow_anonymous = true\n'
+
+  it('a [[listener]] follows [mqtt] unless it says otherwise', () => {
+    const keyOf = (lines: string) =>
+      listeners(`${OPEN}[mqtt]\nproxy_protocol = true\n${row(`transport = "tcp"\n${lines}`)}`).at(-1)?.proxy?.protocolKey
+    assert.deepEqual(['', 'proxy_protocol = true', 'proxy_protocol = false'].map(keyOf), [
+      'mqtt.proxy_protocol',
+      'listener[0].proxy_protocol',
+      undefined,
+    ])
+  })
+
+  it('refuses settings that cannot work, or that admit anonymous remote clients by default', () => {
+    for (const [text, expected] of [
+      ['[mqtt]\nproxy_protocol = true', /mqtt.proxy_protocol = true: .*allow_anonymous = true$/],
+      ['[kafka]\nport = 9092\nproxy_protocol = true', /kafka.proxy_protocol = true: .*allow_anonymous = true$/],
+      [row('transport = "ws"\nforwarded_for = true'), /listener\[0\].forwarded_for = true: .*allow_anonymous = true$/],
+      [row('transport = "tcp"\nforwarded_for = true'), /proxy_protocol instead of forwarded_for/],
+      [`${OPEN}trusted_proxies = ["lb.example"]`, /security.trusted_proxies.*CIDR/],
+      [`${OPEN}trusted_proxies = []\n[admin]\nforwarded_for = true`, /security.trusted_proxies.*at least one/],
+      ['[admin]\ntls = true', /admin.tls = true: .*tls.cert/],
+    ] as const)
+      assert.match(problems(text).join('\n'), expected)
+  })
+})

@@ -35,10 +35,12 @@ after(() => {
 })
 
 /** The first bytes of the answer. */
-async function ask(path: string, token: string) {
-  const socket = connect(portOf(admin), '127.0.0.1')
+async function ask(path: string, token: string, server = admin) {
+  const socket = connect(portOf(server), '127.0.0.1')
   const protocols = `Sec-WebSocket-Protocol: mqtt, token.${token}`
-  socket.write(`GET ${path} HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${protocols}\r\n\r\n`)
+  socket.write(
+    `GET ${path} HTTP/1.1\r\nHost: node\r\nX-Forwarded-For: claimed\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${protocols}\r\n\r\n`,
+  )
   const [bytes] = (await once(socket, 'data')) as [Buffer]
   return { socket, text: bytes.toString() }
 }
@@ -66,4 +68,20 @@ it('refuses others, other paths, and everybody where no listener is', async () =
   target = undefined
   assert.equal(await statusOf('/mqtt', 'good'), '503')
   target = there
+})
+
+it("tells a proxied listener the caller's address, and never the caller's own claim", async (context) => {
+  for (const [protocolKey, expected] of [
+    ['mqtt.proxy_protocol', /^PROXY TCP4 192.0.2.1 0.0.0.0 \d+ 0\r\nGET /],
+    [undefined, /^GET .*\r\nx-forwarded-for: 192.0.2.1\r\n/],
+  ] as const) {
+    const server = createServer().listen(0, '127.0.0.1')
+    const targetProxy = { trusted: [], protocolKey, forwardedFor: true }
+    context.after(openTunnel(server, { mayPass: () => true, target: () => target, targetProxy, addressOf: () => '192.0.2.1' }))
+    context.after(() => void server.close())
+    await once(server, 'listening')
+    const { text } = await ask('/mqtt', 'good', server)
+    assert.match(text, expected)
+    assert.doesNotMatch(text, /claimed/)
+  }
 })

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Address and TLS of the admin port: the same for the running node and for the servers that answer health checks while it waits to start.
+import { adminTlsOf, type TlsSettings } from '#base/config/listener'
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import { CertificateFiles, CertificateWatch } from '#broker'
+import { HttpsFront, NodeFileReader } from '#runtime'
+import type { HttpServerOptions } from '#server'
+
+export function adminPortOf(ports: Pick<Ports, 'clock' | 'logger'>, config: Config): HttpServerOptions {
+  const settings = adminTlsOf(config)
+  return { host: config.httpHost, port: config.httpPort, ...(settings && { tls: composeTls(ports, settings) }) }
+}
+
+function composeTls(ports: Pick<Ports, 'clock' | 'logger'>, settings: TlsSettings): NonNullable<HttpServerOptions['tls']> {
+  const logger = ports.logger.scope('admin')
+  const certificates = new CertificateFiles(new NodeFileReader(), logger, settings)
+  const watch = new CertificateWatch(ports.clock)
+  let front: HttpsFront | undefined
+  return {
+    start: async (server) => {
+      front = new HttpsFront(server, await certificates.read(), logger)
+      watch.add(front, certificates)
+    },
+    reload: () => watch.refresh(),
+    stop: () => {
+      watch.stop()
+      front?.abortHandshakes()
+    },
+  }
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Puts TLS in front of an HTTP server, with the same handshake and certificate selection as the client listeners.
+import type { Server, Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import type { Logger } from '#base/port/logger'
+import type { TlsMaterial } from '#base/port/network'
+import { plainSocketOf } from '../socket/socket.ts'
+import { TlsFront } from './tls-front.ts'
+
+/** One more closes the oldest, so that silent peers cannot keep others out. */
+const HANDSHAKES_MAX = 64
+
+const PROBLEM = JSON.stringify({ status: 400, code: 'invalid', detail: 'this port serves HTTPS (admin.tls): use an https:// address' })
+const PLAINTEXT_ANSWER = `HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/problem+json\r\nContent-Length: ${PROBLEM.length}\r\n\r\n${PROBLEM}`
+
+export class HttpsFront {
+  readonly #tls: TlsFront
+  /** Oldest first. */
+  readonly #handshakes = new Set<Socket>()
+
+  /** The present 'connection' listeners of `server` get TLS sockets from now on. Throws configInvalid. */
+  constructor(server: Server, tls: TlsMaterial, logger: Logger) {
+    this.#tls = new TlsFront({ tls, verifyClient: 'none', protocol: 'http/1.1', plaintextAnswer: PLAINTEXT_ANSWER }, logger)
+    const listeners = server.listeners('connection')
+    server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#take(socket))
+    this.#tls.server.on('secureConnection', (socket: TLSSocket) => {
+      this.#handshakes.delete(plainSocketOf(socket))
+      for (const listener of listeners) listener.call(server, socket)
+    })
+  }
+
+  /** Throws configInvalid, and keeps the old certificates. */
+  setTls(tls: TlsMaterial): void {
+    this.#tls.setTls(tls)
+  }
+
+  /** Closes the connections that the HTTP server has not been given yet. */
+  abortHandshakes(): void {
+    for (const socket of this.#handshakes) socket.destroy()
+  }
+
+  #take(socket: Socket): void {
+    const [oldest] = this.#handshakes
+    if (oldest !== undefined && this.#handshakes.size >= HANDSHAKES_MAX) {
+      this.#handshakes.delete(oldest)
+      oldest.destroy()
+    }
+    this.#handshakes.add(socket)
+    socket.once('close', () => this.#handshakes.delete(socket))
+    this.#tls.take(socket)
+  }
+}
