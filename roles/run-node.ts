@@ -14,6 +14,7 @@ import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } 
 import { withAssignedId } from './cluster/assigned-id.ts'
 import { enterCluster } from './cluster/broker-node.ts'
 import { openClusterGrpc } from './cluster/cluster-grpc.ts'
+import { checkDisk } from './cluster/disk-check.ts'
 import { joinAsEngine } from './cluster/engine-node.ts'
 import { takeSecret } from './cluster/join-token.ts'
 import { withNumbers } from './cluster/shared-numbers.ts'
@@ -91,7 +92,9 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     reloader.complete(loaded, runtime)
     const workers = loaded.config.broker.workers > 1 ? new NodeWorkers(early, reloader, loaded.config.broker.workers) : undefined
     const { config: own } = workers?.asMember(loaded) ?? loaded
-    const config = onlyServesClients(own.roles) ? await enterCluster({ ...early, files }, own) : own
+    const isStandalone = loaded.config.metaAddrs.length === 0
+    const enter = onlyServesClients(own.roles) ? enterCluster : checkDisk
+    const config = isStandalone ? own : await enter({ ...early, files }, own)
     worker?.entered(config.nodeId)
     const ports = await openPorts(early, config, crash, worker ?? workers)
     crashPath.closes(ports.kv)
@@ -100,7 +103,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     const target = new RuntimeTarget(ports.disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     const view = { ...viewOf(node, early, { running: () => reloader.running, target }, metrics), console: await openConsole(ports) }
-    const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc(ports, config)
+    const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc(ports, config, isStandalone)
     const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
     const { sizeBytes } = await ports.disk.space()
     const parts = composeNode(ports, fitToDisk(config, sizeBytes), view, cluster)
@@ -108,7 +111,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     if (outcome === 'stopped') return
     reloader.open()
     // In a cluster the compilers would hold up acknowledgements whenever a node joins.
-    if (worker !== undefined || loaded.config.metaAddrs.length === 0) compileEarly()
+    if (worker !== undefined || isStandalone) compileEarly()
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
   } catch (error) {

@@ -11,25 +11,29 @@ import { type ClusterTls, checkClusterTls, createClusterGrpc, type GrpcServerOpt
 import type { ClusterParts } from '../compose/member.ts'
 import type { RealPorts } from '../ports.ts'
 import { readClusterSecret } from './cluster-secret.ts'
+import { firstLineage } from './data-directory.ts'
+import { DiskGuard } from './disk-guard.ts'
 
 /** Consensus sends entries of at least one record, and whatever is not larger than this in one message. */
 const MESSAGE_BYTES_MIN = 16 * 1024 * 1024
 /** What a message holds besides the largest record. */
 const MESSAGE_BYTES_AROUND = 1024 * 1024
 
-/** Rejects with configInvalid for a secret or certificates that cannot be used, as files are read, and as PeerFile does. Counts a start of the node: once in a process. */
-export async function openClusterGrpc(ports: RealPorts, config: Config): Promise<ClusterParts> {
-  const book = await PeerFile.open(ports.disk, ports.clock)
+/** Rejects with configInvalid for a secret or certificates that cannot be used, as files are read, and as PeerFile does. Counts a start of the node: once in a process. `isStandalone`: its only peers are its own workers. */
+export async function openClusterGrpc(ports: RealPorts, config: Config, isStandalone: boolean): Promise<ClusterParts> {
+  const book = await PeerFile.open(ports.disk, ports.clock, await firstLineage(ports.disk, ports.random))
+  const isSoleFounder = !isStandalone && !config.join && config.metaAddrs.length === 1
+  const guard = new DiskGuard(ports, config.nodeId, book, isSoleFounder)
   const { clusterName, nodeId } = config
   const address = config.metaAddrs.find(({ node }) => node === nodeId)?.address ?? joinAddress(config.nodeIp, config.grpcPort)
   const self = { clusterName, nodeId, diskId: ports.identity.diskId, bootEpoch: book.bootEpoch, address, numbers: sharedNumbersOf(config) }
-  const { server, transport, client, joins, relays } = createClusterGrpc(ports, self, book, {
+  const { server, transport, client, joins, relays } = createClusterGrpc(ports, { ...self, observer: guard }, book, {
     host: config.nodeIp,
     port: config.grpcPort,
     ...(await linkOptions(ports.files, config)),
     readTls: () => readTls(ports.files, config),
   })
-  return { server, transport, client, joins, relays, book, bootEpoch: book.bootEpoch }
+  return { server, transport, client, joins, relays, book, guard, bootEpoch: book.bootEpoch }
 }
 
 /** How connections between nodes are protected, bounded and read. Rejects as `openClusterGrpc` does. */

@@ -14,6 +14,7 @@ import { continuesPacks, KnownLogs, kindOfLog, type LogKind, RESTORED_INDEX, Res
 import { RestoredMeta } from '#meta'
 import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHashing } from '#runtime'
 import { ConfiguredArchives } from '#storage'
+import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
 import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
 import { openStore } from '../ports.ts'
@@ -78,6 +79,7 @@ export async function restoreFromArchives(
     if (disk !== undefined) {
       const open = async () => {
         await openIdentity(disk, random, plan.config, { dataPath, dataDirectories: [] })
+        await markRestored(disk, random)
         return await openStore({ clock, disk, crash }, dataPath)
       }
       await restoreStates({ disk, clock }, { nodeId, open, pages: pagesOf(plan), groups: plan.groups })

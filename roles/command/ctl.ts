@@ -5,7 +5,7 @@ import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type CtlCommand, type CtlOutput, runCtl } from '#cli'
-import { RpcAdminClient } from '#meta'
+import { RpcAdminClient, RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeClock, NodeFileReader } from '#runtime'
 import { createOperatorClient, drawJoinToken } from '#server'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
@@ -39,7 +39,8 @@ export async function runOperatorCommand(command: CtlCommand, config: Config, ou
   }
   try {
     const admin = (node: number, deadlineMs: number): RpcAdminClient => new RpcAdminClient(operator.client, node, deadlineMs)
-    return await runCtl(command, addresses, { admin, setPeers: (peers) => operator.setPeers(peers), joinToken }, clock, output)
+    const rejoin = (node: number, deadlineMs: number): RpcRejoinClient => new RpcRejoinClient(operator.client, node, deadlineMs)
+    return await runCtl(command, addresses, { admin, rejoin, setPeers: (peers) => operator.setPeers(peers), joinToken }, clock, output)
   } finally {
     operator.close()
   }

@@ -12,6 +12,7 @@ import { recordText } from '#cli'
 import { isHoldingKey } from '#engine'
 import { isOfOneCluster } from '#meta'
 import { CryptoRandom, NodeClock, NodeDisk, readChunks, sizeOfFile } from '#runtime'
+import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
 import { openStore } from '../ports.ts'
 
@@ -34,6 +35,7 @@ export async function restoreNode(file: string, loaded: LoadedConfig, crash: (re
     accept: async (head: BackupHead) => {
       const fitting = withNumbersOf(head, loaded)
       await openIdentity(disk, new CryptoRandom(), fitting, { dataPath, dataDirectories: [] })
+      await markRestored(disk, new CryptoRandom())
     },
     // It would meet the nodes of the old cluster, which know another node by its name, and connectors would take new messages for old ones. Nobody else has more of a log than it has.
     keeps: ({ key }: KvPair) => !isOfOneCluster(key) && !isHoldingKey(key),

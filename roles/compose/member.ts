@@ -24,11 +24,11 @@ import {
   Roster,
   RpcAdminClient,
   TimeCouncil,
-  UsedTokens,
 } from '#meta'
 import type { ClusterSide } from '#protocol'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaHoldings } from '#raft'
 import { AllNodes, type JoinOffice } from '#server'
+import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import { composeHealth } from '../wiring/health.ts'
@@ -39,6 +39,7 @@ import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingParts, viewOf } from './messaging.ts'
 import { administered, composeMeta, dropLog, keptLog, membersOf } from './meta.ts'
 import { composePlacement, type PlacedGroups, type Placement } from './placement.ts'
+import { composeTrust } from './trust.ts'
 
 /** A member that is asked who belongs to the cluster has so long to answer. */
 const STANDING_MS = 5_000
@@ -58,6 +59,8 @@ export interface ClusterParts {
   readonly bootEpoch: number
   /** Keeps the addresses of the members. Without one a node that starts knows those of its configuration. */
   readonly book?: AddressBook
+  /** Absent where peers connect without a handshake. */
+  readonly guard?: DiskGuard
   /** There when other processes serve the clients of this node. */
   readonly workers?: { readonly isAlone: boolean; component(bury: (node: number) => Promise<void>): Component }
   /** There when this process serves the clients of another one. `isAlone`: all others end with it, so that clients have nobody to go to. */
@@ -88,7 +91,7 @@ export function composeMember(
   alarms: Alarms,
   cluster: ClusterParts,
 ): readonly Component[] {
-  const { server, transport, client, book, bootEpoch, workers, worker, joins } = cluster
+  const { server, transport, client, book, bootEpoch, workers, worker } = cluster
   const clock = new ClusterClock(given.clock)
   const ports = { ...given, clock }
   const { metaAddrs, nodeId, join, roles } = config
@@ -132,13 +135,13 @@ export function composeMember(
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
-  const tokens = new UsedTokens(clock, service.tables)
-  joins?.open(tokens)
-  const starting = [service, tokens, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components, roster]
+  const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
+  const starting = [service, ...trust.late, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components, roster]
   return [
     ...admin.server,
     server,
     ...health.components,
+    ...trust.early,
     removal,
     host,
     ...placement.early,

@@ -63,6 +63,7 @@ export function composeNode(
       ...(hasLogs(config.roles) && { lateGroupsFrom: GROUP.log }),
       ...(reserve && { room: { firstGroup: GROUP.log, isBulk: isBatch, takes: (bytes) => reserve.takesCopies(bytes) } }),
       alarms,
+      ...(cluster?.guard && { rejoinIndexes: cluster.guard.peers.rejoinIndexes }),
       tickMs: heartbeatInterval,
       timing: { heartbeatTicks: 1, electionTicks: Math.ceil(electionTimeout / heartbeatInterval) },
       ...cluster?.bounds?.host,

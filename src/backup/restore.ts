@@ -168,5 +168,5 @@ async function removeAll(disk: Disk): Promise<void> {
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`)
     await disk.removeDirectory(directory)
   }
-  for (const name of ['identity', 'identity.new']) if (await disk.exists(name)) await disk.remove(name)
+  for (const name of ['identity', 'identity.new', 'peers', 'peers.new']) if (await disk.exists(name)) await disk.remove(name)
 }

@@ -13,7 +13,7 @@ export type ClusterOrder =
   /** All in one change. */
   | { readonly action: 'promote'; readonly nodes: readonly NodeId[] }
   /** `losesMessages`: those that nobody else can vouch for are given up. */
-  | { readonly action: 'remove'; readonly node: NodeId; readonly losesMessages?: true }
+  | { readonly action: 'remove' | 'rejoin'; readonly node: NodeId; readonly losesMessages?: true }
   /** `isUndone`: the node takes part again. */
   | { readonly action: 'drain'; readonly node: NodeId; readonly isUndone?: true }
   /** For one new node, which can use it for so long. */
@@ -43,21 +43,24 @@ export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [-
   token [--valid 1h]            print a join token: a new node that has it as cluster.join_token gets the secret of the cluster from a member
   add NODE HOST:PORT            make a node that is started with join = true a learner of every group; the others reach it at that address
   promote NODE...               give learners their votes, once they have caught up; of several, all in one change
-  remove NODE [--lose-messages] take a node, running or lost, out of every group; its id is never used again. Of a lost one, messages with replicas = 1 are
+  remove NODE [--lose-messages] take a node, running or lost, out of every group. Of a lost one, messages with replicas = 1 are
                                 given up with --lose-messages
+  rejoin NODE [--lose-messages] readmit a stopped node that lost its data, under the same id and configuration; returns when it has its votes again
   drain NODE [--undo]           let other nodes take over its votes in the logs and all that it leads, before it is removed or for as long as you like
   wait                          return when every node is ready and has caught up: then the next node may be restarted
   transfer NODE [--group ID]    let a node lead every group, or one
 
   --config FILE, --set          meta_addrs, cluster_name, node_id, and secret or certificates in [cluster], as a node of the cluster has them
   --node ID[=HOST:PORT]         ask this node first; with its address when meta_addrs does not name it
-  --timeout DURATION            give up a change after so long (default 60s)
+  --timeout DURATION            give up a change after so long (default 60s; 10m for rejoin)
   --json                        JSON on standard output
 
 Exit codes: 0 done, 1 failed, 2 wrong usage or configuration. A change that failed may be given again: what is done already is left as it is.
 `
 
 const TIMEOUT_MS = 60_000
+/** Kubernetes waits up to five minutes before it restarts a failing container. */
+const REJOIN_TIMEOUT_MS = 600_000
 const NODE_ID = /^[1-9]\d{0,6}$/
 const NODE_ID_MAX = 65_535
 
@@ -86,7 +89,8 @@ export function parseCtl(words: readonly string[]): CtlParsing {
   if (typeof order === 'string') return misused(order)
   const via = viaOf(given.get('--node'))
   if (via === 'invalid') return misused('--node takes the id of a node, or ID=HOST:PORT')
-  const timeoutMs = given.has('--timeout') ? parseDuration(given.get('--timeout') ?? '') : TIMEOUT_MS
+  const defaultMs = order.action === 'rejoin' ? REJOIN_TIMEOUT_MS : TIMEOUT_MS
+  const timeoutMs = given.has('--timeout') ? parseDuration(given.get('--timeout') ?? '') : defaultMs
   if (timeoutMs === undefined) return misused('--timeout takes a duration with its unit, such as 90s')
   return { kind: 'ctl', order, options: { file: given.get('--config'), settings, via, timeoutMs, isJson: given.has('--json') } }
 }
@@ -104,11 +108,11 @@ function orderOf(
 ): ClusterOrder | string {
   if (noun === undefined) return 'ctl needs a command'
   if (noun !== 'cluster')
-    return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|drain|wait|transfer)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
+    return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|rejoin|drain|wait|transfer)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
   if (group !== undefined && (action !== 'transfer' || !/^\d{1,9}$/.test(group)))
     return '--group takes the id of a group, and goes with transfer'
   if (action === 'status') return operands.length === 0 ? { action } : 'ctl cluster status takes nothing more'
-  if (losesMessages && action !== 'remove') return '--lose-messages goes with remove'
+  if (losesMessages && action !== 'remove' && action !== 'rejoin') return '--lose-messages goes with remove or rejoin'
   if (isUndone && action !== 'drain') return '--undo goes with drain'
   if (action === 'token') return tokenOrder(operands, valid)
   if (valid !== undefined) return '--valid goes with token'
@@ -127,7 +131,8 @@ function orderOf(
         : 'ctl cluster promote takes NODE, or several different ones'
     }
     case 'remove':
-      if (operands.length !== 1 || node === undefined) return 'ctl cluster remove takes NODE'
+    case 'rejoin':
+      if (operands.length !== 1 || node === undefined) return `ctl cluster ${action} takes NODE`
       return losesMessages ? { action, node, losesMessages } : { action, node }
     case 'drain':
       if (operands.length !== 1 || node === undefined) return 'ctl cluster drain takes NODE'

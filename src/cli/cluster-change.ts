@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes of a cluster by its operator. Each group has its own leader, which is asked for its part; what is done already is left as it is, and what fails
 // for a reason that passes is tried again until the time is up (R34: learner first, vote when caught up, demotion before removal).
+
+import { must } from '#base/assert'
 import { isAssignedEngine, isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
+import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 import { canDecide, changedGroups, isLog, logsShortOfVotes, logsWithout, logsWithVoteOf, mayVote } from './cluster-logs.ts'
 import {
@@ -17,6 +20,7 @@ import {
   mayHave,
   unreadyNodes,
 } from './cluster-look.ts'
+import { isRunning, lackIn, logsStillWith, rejoinObjection, reuseObjection } from './cluster-rejoin.ts'
 import { nodesInWords, stepAfterAdd, stepAfterPromote } from './next-step.ts'
 
 export interface ChangeOptions {
@@ -28,6 +32,8 @@ export interface ChangeOptions {
 /** A change waits for a majority. */
 const CHANGE_MS = 10_000
 const PAUSE_MS = 200
+/** From the start of a process with an empty disk until it answers. */
+const STARTUP_MS = 10_000
 
 /** What passes: the leader has changed, another change is under way, a node is busy. */
 const RETRIED: readonly unknown[] = [
@@ -62,26 +68,23 @@ export class ClusterChange {
   /** Resolves with what there is to say at the end. */
   async add(node: NodeId, address: string): Promise<string> {
     if (isAssignedEngine(node)) throw refused(`the cluster assigns ids such as ${node}: an engine without a node_id joins by itself`)
-    const { groups, members } = await this.#lookAtLeaders()
-    const isKnown = groups.some((group) => isMember(group, node))
+    const first = await this.#lookAtLeaders()
+    const { members } = first
+    const isKnown = changedGroups(first).some((group) => isMember(group, node))
     const before = members.find((member) => member.node === node)
-    if (!isKnown && (before?.programVersion ?? 0) > 0)
-      throw refused(`node ${node} was a member before, and no id is used twice: give the new node a node_id that was never used`)
     const other = members.find((member) => member.node !== node && member.address === address)
     if (other !== undefined)
       throw refused(`${address} is the address of node ${other.node}: remove that node first, or correct the address`)
+    if (!isKnown && (before?.programVersion ?? 0) > 0) {
+      const objection = reuseObjection(node, first)
+      if (objection !== undefined) throw refused(objection)
+      await this.#retireDisk(node, { ...(await this.#lastRejoin(node)), phase: 'done' })
+    }
     if (before?.address !== address) {
       await this.#anywhere((admin) => admin.setAddress(node, address))
       this.#options.say(`node ${node} is at ${address}`)
     }
-    const picture = await this.#inGroups(
-      (now) => [...changedGroups(now).filter((group) => !isMember(group, node) && mayHave(now, node, group)), ...logsWithout(node, now)],
-      async ({ group, leader, votesMax }) => {
-        if (votesMax > 0) return { waits: `it has not let node ${node} in yet` }
-        await this.#admin(leader).changeMembers(group, 'addLearner', [node])
-        return { done: `node ${node} is a learner` }
-      },
-    )
+    const picture = await this.#addLearner(node)
     const answers = picture.nodes.some((other) => other.node === node && other.problem === undefined)
     const missing = answers
       ? ''
@@ -125,36 +128,41 @@ export class ClusterChange {
     const before = await this.#lookAtLeaders()
     const isStored = before.members.some((member) => member.node === node && member.address !== '')
     if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is no member: there is nothing to do`
-    const lost = logsWithVoteOf(node, before).filter((log) => !canDecide(log, before))
-    if (lost.length > 0 && !losesMessages) throw tiedTo(node, lost)
-    for (const { group } of lost) {
-      await this.#anywhere((admin) => admin.dropLog(group), node)
-      this.#options.say(`group ${group}: given up, with its messages`)
-    }
-    // That of the metadata comes last: logs follow it, and its members are those who are told of addresses.
-    await this.#inGroups(
-      (picture) =>
-        [...changedGroups(picture).filter(({ voters }) => voters.includes(node))].reverse().concat(logsWithVoteOf(node, picture)),
-      async (group, picture) => {
-        if (isLog(group)) return { waits: `node ${node} votes until another one has caught up` }
-        const heirs = this.#requireMajorityWithout(node, group, picture)
-        if (group.leader === node) {
-          await this.#admin(node).transferLeadership(group.group, heirs[0] ?? 0)
-          return { waits: `node ${node} hands over to node ${heirs[0]}` }
-        }
-        await this.#admin(group.leader).changeMembers(group.group, 'addLearner', [node])
-        return { done: `node ${node} has no vote any more` }
-      },
-    )
-    await this.#inGroups(
-      (picture) => [...changedGroups(picture).filter((group) => isMember(group, node))].reverse(),
-      async ({ group, leader }) => {
-        await this.#admin(leader).changeMembers(group, 'remove', [node])
-        return { done: `node ${node} is removed` }
-      },
-    )
+    await this.#dropLostLogs(node, before, losesMessages)
+    await this.#leaveGroups(node, (picture) => logsWithVoteOf(node, picture))
     await this.#anywhere((admin) => admin.removeAddress(node), node)
-    return `node ${node} is no member any more. Stop it if it still runs; its id is not used again`
+    return `node ${node} is no member any more. Stop it if it still runs`
+  }
+
+  /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
+  async rejoin(node: NodeId, losesMessages: boolean): Promise<string> {
+    const first = await this.#look.look()
+    const objection = rejoinObjection(node, first)
+    if (objection !== undefined) throw refused(objection)
+    let rejoin = await this.#lastRejoin(node)
+    const runs = isRunning(node, first) || (rejoin.phase === 'joining' && (await this.#comesUp(node)))
+    if (runs && rejoin.phase === 'done')
+      throw refused(`node ${node} is running. Rejoining discards its data: if that is what you want, stop it first`)
+    const before = await this.#lookAtLeaders()
+    // A node that stopped halfway may have lost its new disk too, so it gets another generation.
+    if (!runs || rejoin.phase === 'removing') {
+      await this.#dropLostLogs(node, before, losesMessages)
+      const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || changedGroups(before).some(({ voters }) => voters.includes(node))
+      await this.#saveRejoin(node, { ...rejoin, wasVoter, phase: 'removing' })
+      await this.#leaveGroups(node, () => [])
+      rejoin = await this.#retireDisk(node, { ...rejoin, wasVoter, phase: 'joining' })
+      this.#options.say(`start node ${node} now, unless it restarts by itself`)
+    }
+    await this.#addLearner(node)
+    if (rejoin.wasVoter) await this.promote([node])
+    const earlier = new Map(before.groups.map((group) => [group.group, group]))
+    const lack = (group: GroupPicture, now: ClusterPicture): string | undefined => lackIn(group, node, earlier.get(group.group), now)
+    await this.#inGroups(
+      (now) => now.groups.filter((group) => lack(group, now) !== undefined),
+      async (group, now) => ({ waits: lack(group, now) ?? '' }),
+    )
+    await this.#saveRejoin(node, { ...rejoin, phase: 'done' })
+    return `node ${node} has rejoined and caught up`
   }
 
   /** Resolves when other nodes have taken over what they can. */
@@ -205,6 +213,92 @@ export class ClusterChange {
     return only === undefined ? `node ${node} leads all groups` : `node ${node} leads group ${only}`
   }
 
+  #addLearner(node: NodeId): Promise<ClusterPicture> {
+    return this.#inGroups(
+      (now) => [...changedGroups(now).filter((group) => !isMember(group, node) && mayHave(now, node, group)), ...logsWithout(node, now)],
+      async ({ group, leader, votesMax }) => {
+        if (votesMax > 0) return { waits: `it has not let node ${node} in yet` }
+        await this.#admin(leader).changeMembers(group, 'addLearner', [node])
+        return { done: `node ${node} is a learner` }
+      },
+    )
+  }
+
+  /** Gives up the logs that have no quorum without the node. Throws unless `losesMessages` allows it. */
+  async #dropLostLogs(node: NodeId, before: ClusterPicture, losesMessages: boolean): Promise<void> {
+    const lost = logsWithVoteOf(node, before).filter((log) => !canDecide(log, before))
+    if (lost.length > 0 && !losesMessages) throw tiedTo(node, lost)
+    for (const { group } of lost) {
+      await this.#anywhere((admin) => admin.dropLog(group), node)
+      this.#options.say(`group ${group}: given up, with its messages`)
+    }
+  }
+
+  /** Demotes the node in the groups of the metadata, waits until `awaitedLogs` gives none, and removes it. */
+  async #leaveGroups(node: NodeId, awaitedLogs: (picture: ClusterPicture) => readonly GroupPicture[]): Promise<void> {
+    // That of the metadata comes last: logs follow it, and its members are those who are told of addresses.
+    await this.#inGroups(
+      (picture) => [...changedGroups(picture).filter(({ voters }) => voters.includes(node))].reverse().concat(awaitedLogs(picture)),
+      async (group, picture) => {
+        if (isLog(group)) return { waits: `node ${node} votes until another one has caught up` }
+        const heirs = this.#requireMajorityWithout(node, group, picture)
+        if (group.leader === node) {
+          await this.#admin(node).transferLeadership(group.group, heirs[0] ?? 0)
+          return { waits: `node ${node} hands over to node ${heirs[0]}` }
+        }
+        await this.#admin(group.leader).changeMembers(group.group, 'addLearner', [node])
+        return { done: `node ${node} has no vote any more` }
+      },
+    )
+    await this.#inGroups(
+      (picture) => [...changedGroups(picture).filter((group) => isMember(group, node))].reverse(),
+      async ({ group, leader }) => {
+        await this.#admin(leader).changeMembers(group, 'remove', [node])
+        return { done: `node ${node} is removed` }
+      },
+    )
+  }
+
+  /** Begins the next generation of an id that has left the groups of the metadata. */
+  async #retireDisk(node: NodeId, rejoin: Rejoin): Promise<Rejoin> {
+    await this.#inGroups(
+      (now) => logsStillWith(node, now),
+      async () => ({ waits: `it has not removed node ${node} yet` }),
+    )
+    const reset = new Set<number>()
+    const { groups } = await this.#inGroups(
+      (now) => now.groups.filter((log) => isLog(log) && !reset.has(log.group) && canDecide(log, now)),
+      async ({ group, leader }) => {
+        await this.#rejoins(leader).resetReplica(group, node)
+        reset.add(group)
+        return { done: `node ${node} is removed` }
+      },
+    )
+    const next = { ...rejoin, generation: rejoin.generation + 1, indexes: groups.map(({ group, commit }) => [group, commit] as const) }
+    await this.#saveRejoin(node, next)
+    this.#options.say(`the members forget the previous disk of node ${node}`)
+    return next
+  }
+
+  /** Whether a node that may have been started a moment ago begins to answer. */
+  async #comesUp(node: NodeId): Promise<boolean> {
+    for (const endMs = this.#clock.monotonic() + STARTUP_MS; this.#clock.monotonic() < endMs; await this.#pause())
+      if (isRunning(node, await this.#look.look())) return true
+    return false
+  }
+
+  #lastRejoin(node: NodeId): Promise<Rejoin> {
+    return this.#anywhere((_admin, member) => this.#rejoins(member).state(node))
+  }
+
+  #saveRejoin(node: NodeId, rejoin: Rejoin): Promise<void> {
+    return this.#anywhere((_admin, member) => this.#rejoins(member).save(node, rejoin), node)
+  }
+
+  #rejoins(member: NodeId): RejoinClient {
+    return must(this.#access.rejoin?.(member, CHANGE_MS), 'ids are reused only where nodes remember disks')
+  }
+
   /** What every group has for members is known from its leader: what is concluded from that is so. */
   #lookAtLeaders(): Promise<ClusterPicture> {
     return this.#inGroups(
@@ -249,14 +343,14 @@ export class ClusterChange {
   }
 
   /** The same call at one node after the other, until one of them has done it. */
-  async #anywhere(call: (admin: MetaAdminClient) => Promise<void>, except: NodeId = 0): Promise<void> {
+  async #anywhere<Answer>(call: (admin: MetaAdminClient, member: NodeId) => Promise<Answer>, except: NodeId = 0): Promise<Answer> {
     for (;;) {
       const { nodes } = await this.#look.look()
       const reasons: string[] = []
       for (const { node, problem } of nodes) {
         if (problem !== undefined || node === except) continue
         try {
-          return await call(this.#admin(node))
+          return await call(this.#admin(node), node)
         } catch (error) {
           if (!isPlatformError(error) || !RETRIED.includes(error.code)) throw error
           reasons.push(`node ${node}: ${error.message}`)

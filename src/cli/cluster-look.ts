@@ -3,11 +3,14 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
+import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
 import type { MetaAdminClient, MetaGroupStatus, MetaMember, MetaMembers, NodeHealth } from '#contract/client/meta-admin-client'
 
 /** The way to the nodes. */
 export interface ClusterAccess {
   admin(node: NodeId, deadlineMs: number): MetaAdminClient
+  /** Absent where nodes do not remember disks. */
+  rejoin?(node: NodeId, deadlineMs: number): RejoinClient
   /** Where nodes are reached, from now on. */
   setPeers(peers: ReadonlyMap<NodeId, string>): void
   /** A join token that names these members. Throws configInvalid when there is no secret to give. Absent where there are no secrets. */

@@ -62,6 +62,8 @@ function carryOut(order: ChangeOrder, change: ClusterChange): Promise<string> {
       return change.promote(order.nodes)
     case 'remove':
       return change.remove(order.node, order.losesMessages === true)
+    case 'rejoin':
+      return change.rejoin(order.node, order.losesMessages === true)
     case 'drain':
       return order.isUndone === true ? change.undrain(order.node) : change.drain(order.node)
     case 'wait':

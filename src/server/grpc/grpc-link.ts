@@ -169,8 +169,16 @@ async function meet(
     throw refusal('node', `${address} is node ${called.node}, not node ${to}: correct the addresses in meta_addrs, or node_id`)
   if (!isSeal(sealOfCalled(secret, own, hello), seal))
     throw refusal('secret', `node ${to} (${address}) does not have the secret of the cluster: set the same cluster.secret on all nodes`)
-  await registry.admit(called)
-  return { called, proof: sealOfCaller(secret, own, hello), ticket: sealOfSocket(secret, own, hello) }
+  const proof = sealOfCaller(secret, own, hello)
+  try {
+    await registry.admit(called)
+  } catch (error) {
+    // The other node acts on our evidence only once we are authenticated, and one with a wrong disk may never call us.
+    if (isPlatformError(error) && refusalReasonOf(error) === 'disk' && called.evidence !== undefined)
+      await Promise.allSettled([prove(clock, client, metadataOf(PROOF_KEY, proof))])
+    throw error
+  }
+  return { called, proof, ticket: sealOfSocket(secret, own, hello) }
 }
 
 /** Resolves with the 'ip:port' that has answered: a name may stand for several. */

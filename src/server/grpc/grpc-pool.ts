@@ -126,7 +126,7 @@ export class GrpcPool {
   complain(to: NodeId, error: PlatformError): void {
     const { clock, logger, crash } = this.#ports
     const { nodeId, diskId } = this.#registry.self
-    if (isDiskLost(error, nodeId)) {
+    if (isDiskLost(error, nodeId) && !this.#registry.isEstablished) {
       crash(
         new PlatformError(
           ERROR_CODES.dataDamaged,

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { createClusterGrpc } from '#server'
+import { RememberedPeers } from '../../unit/server/grpc/grpc-bench.ts'
 
 const MIB = 1024 * 1024
 const SIZES = [100, 1024, 16 * 1024, 64 * 1024, 256 * 1024]
@@ -30,7 +31,7 @@ async function createNode(nodeId: number) {
   const metrics = { counter: () => ({ add: () => undefined }), gauge: () => undefined, histogram: () => ({ observe: () => undefined }) }
   const ports = { clock: new NodeClock(), random: new CryptoRandom(), logger, crash, metrics }
   const self = { clusterName: 'bench', nodeId, diskId: `disk-${nodeId}`, bootEpoch: 1, address: '' }
-  const known = { get: () => undefined, remember: async () => undefined }
+  const known = new RememberedPeers()
   const protection = { secret: '', tls: undefined }
   const grpc = createClusterGrpc(ports, self, known, { host: '127.0.0.1', port: 0, protection, messageBytesMax: 16 * MIB, directSocket })
   await grpc.server.start()

@@ -16,8 +16,7 @@ test('a node that lost its disk is replaced by another one: removed, added, prom
   cluster.wipe(3)
   const wiped = await cluster.spawn(3)
   assert.equal(await wiped.exited, 1)
-  for (const words of ['ctl cluster remove 3', 'ctl cluster add NEW', 'ctl cluster promote NEW'])
-    assert.ok(wiped.stderr.includes(words), words)
+  assert.match(wiped.stderr, /robustmq ctl cluster rejoin 3/)
 
   await done(cluster.ctl('remove', '3'))
   assert.match(await done(cluster.ctl('remove', '3')), /nothing to do/)
@@ -47,7 +46,6 @@ test('a node that lost its disk is replaced by another one: removed, added, prom
   const rest = cluster.client(4)
   for (const key of keys) assert.deepEqual((await rest.get(key)).item?.value, key)
   await rest.put(Buffer.from('after'), Buffer.from('all'))
-  await refused(cluster.ctl('add', '3', '127.0.0.1:1'), /node 3 was a member before/)
 })
 
 test('a node that was away while the others were replaced finds the cluster by a member that it has never heard of (R32, R46)', async (context) => {

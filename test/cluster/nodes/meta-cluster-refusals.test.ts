@@ -59,7 +59,7 @@ test('a member that was removed while it was away, or while it ran, says what to
   const away = await cluster.spawn(3)
   await untilUnready(away, /node 3 was removed from the cluster/)
   assert.equal(await away.exited, 1)
-  assert.match(away.stderr, /robustmq: fatal: node 3 was removed from the cluster.*empty data_path, join = true.*ctl cluster add NEW/)
+  assert.match(away.stderr, /robustmq: fatal: node 3 was removed from the cluster.*ctl cluster add 3 HOST:PORT/)
 
   const running = cluster.process(4)
   // It says so for two seconds, which may be over when the command ends.

@@ -301,7 +301,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: 'another-disk-under-a-known-id',
     rule: 'R35',
     file: 'src/server/grpc/trust/peer-registry.js',
-    from: 'if (known !== undefined && known !== disk)',
+    from: "if (verdict.kind !== 'accept')",
     to: 'if (false)',
     hunt: 'topology',
     expected: SAFETY,

@@ -1,11 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which disk each node of the cluster has, as this node has learnt it. Kept for ever: a node that comes back with another disk has lost
-// its votes and its log, and is another member (R35).
+// What a node remembers of its own disk and of its peers' disks. A node that comes back with another disk has lost its votes and its log (R35).
 import type { NodeId } from '#base/port/peer-transport'
+import { type Lineage, NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from './disk-evidence.ts'
 
 export interface KnownPeers {
-  /** Undefined for a node that has never been met. */
-  get(node: NodeId): string | undefined
-  /** Takes effect at once, and resolves when it is durable. A node that is known keeps the disk that it has. */
-  remember(node: NodeId, diskId: string): Promise<void>
+  readonly lineage: Lineage
+  /** No node with data has ever been admitted. */
+  readonly isAlone: boolean
+  /** Of the members, as last known. */
+  readonly addresses: ReadonlyMap<NodeId, string>
+  get(node: NodeId): PeerRecord
+  /** Takes effect at once, and resolves when it is durable. */
+  remember(node: NodeId, record: PeerRecord): Promise<void>
 }
+
+/** For a process without a disk. */
+export const NOTHING_REMEMBERED: KnownPeers = Object.freeze({
+  lineage: UNKNOWN_LINEAGE,
+  isAlone: true,
+  addresses: new Map(),
+  get: () => NEVER_MET,
+  remember: () => Promise.resolve(),
+})

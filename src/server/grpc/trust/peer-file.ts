@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The file in which a node remembers its peers' disks and addresses, and counts its own starts. Two lines, as the identity has: JSON {"version", "boot",
-// "disks", "addresses"} and the CRC-32C of the first in hexadecimal. It is replaced as a whole: written beside its place, synced, renamed.
+// The file in which a node remembers its lineage and its peers' disks and addresses, and counts its own starts. Two lines, as the identity has: `Content`
+// as JSON and the CRC-32C of that line in hexadecimal. It is replaced as a whole: written beside its place, synced, renamed.
 
 import { isBrokerNode } from '#base/broker-node'
 import { PlatformError } from '#base/error'
@@ -10,17 +10,22 @@ import type { Disk } from '#base/port/disk'
 import type { NodeId } from '#base/port/peer-transport'
 import { replaceFile } from '#base/replace-file'
 import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
+import { type Lineage, NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from './disk-evidence.ts'
 import type { KnownPeers } from './known-peers.ts'
 
-const FILE = 'peers'
+export const PEER_FILE = 'peers'
 const VERSION = 1
 
+/** Earlier releases may lack the optional fields, and ignore them. */
 interface Content {
   readonly version: number
   readonly boot: number
   readonly disks: Readonly<Record<string, string>>
-  /** Of the members, as they were known at last. Not in files of programs that did not keep any. */
   readonly addresses?: Readonly<Record<string, string>>
+  /** The rest of the record of each node in `disks`. */
+  readonly records?: Readonly<Record<string, Omit<PeerRecord, 'disk'>>>
+  readonly lineage?: Lineage
+  readonly rejoinIndexes?: Readonly<Record<string, number>>
 }
 
 const NO_CONTENT: Content = Object.freeze({ version: VERSION, boot: 0, disks: {} })
@@ -31,39 +36,75 @@ export class PeerFile implements KnownPeers {
    * one more than at the last start where the clock has gone back.
    */
   readonly bootEpoch: number
+  /** Of a readmitted node: the commit index of each Raft group after its previous disk was removed from it. */
+  readonly rejoinIndexes: ReadonlyMap<number, number>
   readonly #disk: Disk
-  readonly #disks: Map<NodeId, string>
+  readonly #records = new Map<NodeId, PeerRecord>()
+  #lineage: Lineage
   #addresses: ReadonlyMap<NodeId, string>
   #writing: Promise<void> = Promise.resolve()
 
-  /** Counts this start, durably. Rejects with dataDamaged, dataVersion, or what the disk says. */
-  static async open(disk: Disk, clock: Clock): Promise<PeerFile> {
-    const { boot, disks, addresses } = (await disk.exists(FILE)) ? decode(await read(disk), disk.fullPath(FILE)) : NO_CONTENT
-    const file = new PeerFile(disk, Math.max(boot + 1, Math.floor(clock.realtime())), byNode(disks), byNode(addresses ?? {}))
+  /** Counts this start, durably. `lineage` applies when there is no file yet. Rejects with dataDamaged, dataVersion, or what the disk says. */
+  static async open(disk: Disk, clock: Clock, lineage = UNKNOWN_LINEAGE): Promise<PeerFile> {
+    const file = await PeerFile.inspect(disk, clock, lineage)
     await file.#write()
     return file
   }
 
-  private constructor(disk: Disk, bootEpoch: number, disks: Map<NodeId, string>, addresses: ReadonlyMap<NodeId, string>) {
+  /** As `open`, without writing anything. */
+  static async inspect(disk: Disk, clock: Clock, lineage = UNKNOWN_LINEAGE): Promise<PeerFile> {
+    const content = (await disk.exists(PEER_FILE)) ? decode(await read(disk), disk.fullPath(PEER_FILE)) : { ...NO_CONTENT, lineage }
+    return new PeerFile(disk, Math.max(content.boot + 1, Math.floor(clock.realtime())), content)
+  }
+
+  /** Writes the file of a node that has met nobody, in place of any other. */
+  static create(disk: Disk, lineage: Lineage, rejoinIndexes: ReadonlyMap<number, number> = new Map()): Promise<void> {
+    return new PeerFile(disk, 0, { ...NO_CONTENT, lineage, rejoinIndexes: Object.fromEntries(rejoinIndexes) }).#write()
+  }
+
+  private constructor(disk: Disk, bootEpoch: number, content: Content) {
+    const { disks, addresses = {}, records = {}, lineage = UNKNOWN_LINEAGE, rejoinIndexes = {} } = content
     this.#disk = disk
     this.bootEpoch = bootEpoch
-    this.#disks = disks
-    this.#addresses = addresses
+    this.rejoinIndexes = byNumber(rejoinIndexes)
+    for (const [node, diskId] of byNumber(disks)) this.#records.set(node, { ...NEVER_MET, ...records[node], disk: diskId })
+    this.#lineage = lineage
+    this.#addresses = byNumber(addresses)
+  }
+
+  get lineage(): Lineage {
+    return this.#lineage
+  }
+
+  get isAlone(): boolean {
+    return [...this.#records.keys()].every(isBrokerNode)
   }
 
   get addresses(): ReadonlyMap<NodeId, string> {
     return this.#addresses
   }
 
-  get(node: NodeId): string | undefined {
-    return this.#disks.get(node)
+  get(node: NodeId): PeerRecord {
+    return this.#records.get(node) ?? NEVER_MET
   }
 
-  remember(node: NodeId, diskId: string): Promise<void> {
-    if (this.#disks.has(node)) return this.#writing
-    this.#disks.set(node, diskId)
-    // Its id is never used again.
+  remember(node: NodeId, record: PeerRecord): Promise<void> {
+    const { generation, disk, boot, ownBoot } = this.get(node)
+    if (generation === record.generation && disk === record.disk && boot === record.boot && ownBoot === record.ownBoot) return this.#writing
+    this.#records.set(node, record)
+    // The id of a node without data is never used again.
     return isBrokerNode(node) ? this.#writing : this.#write()
+  }
+
+  /** Forgets the disk of a node's earlier generations. Resolves when it is durable. */
+  retire(node: NodeId, generation: number): Promise<void> {
+    return generation > this.get(node).generation ? this.remember(node, { ...NEVER_MET, generation }) : this.#writing
+  }
+
+  /** Resolves when it is durable. */
+  rememberClusterId(clusterId: string): Promise<void> {
+    this.#lineage = { ...this.#lineage, clusterId }
+    return this.#write()
   }
 
   /** Replaces those of before. Resolves when it is durable. */
@@ -79,17 +120,25 @@ export class PeerFile implements KnownPeers {
   }
 
   async #replace(): Promise<void> {
-    const disks = Object.fromEntries([...this.#disks].filter(([node]) => !isBrokerNode(node)))
-    const addresses = Object.fromEntries(this.#addresses)
-    await replaceFile(this.#disk, FILE, encodeCheckedJson({ version: VERSION, boot: this.bootEpoch, disks, addresses }))
+    const stored = [...this.#records].filter(([node]) => !isBrokerNode(node))
+    const content: Content = {
+      version: VERSION,
+      boot: this.bootEpoch,
+      disks: Object.fromEntries(stored.map(([node, { disk }]) => [node, disk])),
+      addresses: Object.fromEntries(this.#addresses),
+      records: Object.fromEntries(stored.map(([node, { generation, boot, ownBoot }]) => [node, { generation, boot, ownBoot }])),
+      lineage: this.#lineage,
+      rejoinIndexes: Object.fromEntries(this.rejoinIndexes),
+    }
+    await replaceFile(this.#disk, PEER_FILE, encodeCheckedJson(content))
   }
 }
 
-const byNode = (texts: Readonly<Record<string, string>>): Map<NodeId, string> =>
-  new Map(Object.entries(texts).map(([node, text]) => [Number(node), text]))
+const byNumber = <Value>(values: Readonly<Record<string, Value>>): Map<number, Value> =>
+  new Map(Object.entries(values).map(([key, value]) => [Number(key), value]))
 
 async function read(disk: Disk): Promise<Buffer> {
-  const file = await disk.open(FILE, 'open')
+  const file = await disk.open(PEER_FILE, 'open')
   try {
     return await file.read(0, await file.size())
   } finally {

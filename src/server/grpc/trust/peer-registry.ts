@@ -2,6 +2,7 @@
 // Whom a node accepts as its peers: of the same cluster, each on the one disk that is known for it, in its newest incarnation (R35, M4). Asked
 // when a peer calls, and when one is called.
 import { must } from '#base/assert'
+import { isBrokerNode } from '#base/broker-node'
 import { disagreement, type SharedNumbers } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,6 +10,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import { replacementOf } from '#base/replacement'
 import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
+import { compareDisks, type DiskEvidence, type DiskVerdict, NEVER_MET } from './disk-evidence.ts'
 import type { KnownPeers } from './known-peers.ts'
 
 export interface NodeIdentity {
@@ -23,9 +25,17 @@ export interface NodeIdentity {
   readonly isOperator?: boolean
   /** Of its configuration: what must be the same on all nodes. */
   readonly numbers?: SharedNumbers
+  readonly observer?: HandshakeObserver
 }
 
-/** Why a node is not accepted. 'disk': it lost its data, or another node has its id. */
+/** The running node, as its handshakes need it. */
+export interface HandshakeObserver {
+  hasQuorum(): boolean
+  /** Told of every authenticated peer. Must end the node when the verdict is 'stop'. */
+  onVerdict(verdict: DiskVerdict, peer: Hello): void
+}
+
+/** Why a node is not accepted. 'disk': its disk is empty, stale or foreign, or another node has its id. */
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 export const REFUSAL_REASONS = ['protocol', 'cluster', 'node', 'disk', 'boot', 'secret', 'numbers'] as const
 
@@ -40,6 +50,13 @@ export const isDiskLost = (error: PlatformError, self: NodeId): boolean =>
 /** Undefined for any other failure. */
 export const refusalReasonOf = ({ code, detail }: PlatformError): RefusalReason | undefined =>
   code === ERROR_CODES.refusedByPeer ? REFUSAL_REASONS.find((reason) => reason === detail['reason']) : undefined
+
+const DISPUTE_REMEDY =
+  'Check data_path and meta_addrs of both. Give the node with the wrong data its own volume back, or stop it, empty its data_path and run: robustmq ctl cluster rejoin NODE'
+
+/** Cause and remedy of a refused handshake between these two nodes. */
+export const refusalText = ({ kind, cause }: Exclude<DiskVerdict, { kind: 'accept' }>, self: NodeId, peer: NodeId): string =>
+  `${cause}. ${kind === 'dispute' ? DISPUTE_REMEDY : replacementOf(kind === 'stop' ? self : peer)}`
 
 const NO_NUMBERS: ReadonlyMap<string, number> = new Map()
 
@@ -58,13 +75,19 @@ export class PeerRegistry {
   /** What this node says of itself to `peer`. */
   hello(peer: NodeId, nonce: Buffer): Hello {
     const { clusterName, nodeId, diskId, bootEpoch, address, isOperator = false, numbers = NO_NUMBERS } = this.self
-    const protocol = this.#protocol
-    return { protocol, cluster: clusterName, node: nodeId, disk: diskId, boot: bootEpoch, peer, nonce, isOperator, address, numbers }
+    const identity = { cluster: clusterName, node: nodeId, disk: diskId, boot: bootEpoch, isOperator, address, numbers }
+    return { ...identity, protocol: this.#protocol, peer, nonce, evidence: this.#evidence(peer) }
   }
 
-  /** Whether an incarnation is the newest of its node, as far as this node has heard. */
+  /** Whether an admitted incarnation is still the newest of its node, and its disk has not been retired. */
   isNewest(node: NodeId, bootEpoch: number): boolean {
-    return (this.#boots.get(node) ?? 0) <= bootEpoch
+    const newest = this.#boots.get(node)
+    return newest === undefined || (newest === bootEpoch && this.#known.get(node).disk !== '')
+  }
+
+  /** This node has served in a cluster on this disk. A refusal without evidence, as earlier releases send it, does not stop it then. */
+  get isEstablished(): boolean {
+    return this.#known.lineage.clusterId !== ''
   }
 
   /** Why whoever names itself so cannot be dealt with; costs nothing and changes nothing. */
@@ -102,21 +125,37 @@ export class PeerRegistry {
   }
 
   /**
-   * Takes a peer in that has proved who it is: rejects when it is not the known one, else remembers it and forgets its older incarnations. An operator
-   * has no disk and no incarnation: the proof is all there is to it.
+   * Admits an authenticated peer: rejects when either disk is wrong, else remembers the peer and forgets its older incarnations. `hasAdmittedUs`: the
+   * peer's own `admit` of this node has resolved. An operator has no disk and no incarnation, so neither side of its handshake checks any.
    */
-  async admit({ node, disk, boot, isOperator }: Hello): Promise<void> {
-    if (isOperator) return
-    const known = this.#known.get(node)
-    if (known !== undefined && known !== disk)
-      throw refusal(
-        'disk',
-        `node ${node} has disk ${disk}, but is known with disk ${known}: it has lost its data, or another node uses its id. ${replacementOf(node)}`,
-        node,
-      )
-    if (!this.isNewest(node, boot)) throw refusal('boot', `node ${node} has started again since; this is a word of the process before`)
+  async admit(peer: Hello, hasAdmittedUs = false): Promise<void> {
+    const { node, disk, boot, evidence } = peer
+    const { nodeId, bootEpoch, isOperator = false, observer } = this.self
+    if (peer.isOperator) return
+    if (isOperator) return observer?.onVerdict({ kind: 'accept' }, peer)
+    const before = this.#known.get(node)
+    if (before.disk === disk && boot < (this.#boots.get(node) ?? 0))
+      throw refusal('boot', `node ${node} has started again since; this is a word of the process before`)
+    const verdict = this.compare(peer)
+    observer?.onVerdict(verdict, peer)
+    if (verdict.kind !== 'accept') throw refusal('disk', refusalText(verdict, nodeId, node), verdict.kind === 'refuse' ? node : 0)
     this.#boots.set(node, boot)
-    if (known === undefined) await this.#known.remember(node, disk)
+    const generation = evidence?.generation ?? 0
+    // The peer keeps no `ownBoot` when it is of an earlier release, nor for a node without data.
+    const isTracked = evidence !== undefined && !isBrokerNode(nodeId)
+    const confirmed = hasAdmittedUs ? boot : (generation === before.generation ? before : NEVER_MET).boot
+    await this.#known.remember(node, { generation, disk, boot: isTracked ? confirmed : 0, ownBoot: bootEpoch })
+  }
+
+  /** The verdict that `admit` would act on. Changes nothing. */
+  compare(peer: Hello): DiskVerdict {
+    const { nodeId: node, diskId: disk, bootEpoch: boot } = this.self
+    const { isAlone, addresses } = this.#known
+    return compareDisks({ node, disk, boot, evidence: this.#evidence(peer.node), isAlone, expectsPeer: addresses.has(peer.node) }, peer)
+  }
+
+  #evidence(peer: NodeId): DiskEvidence {
+    return { ...this.#known.lineage, hasQuorum: this.self.observer?.hasQuorum() ?? false, record: this.#known.get(peer) }
   }
 }
 

@@ -79,7 +79,8 @@ export class Reception {
     if (meeting === undefined || !isSeal(meeting.proof, callerProof(call)))
       throw refusal('secret', `${address} does not have the secret of the cluster: set the same cluster.secret on all nodes`)
     const { hello, proof, ticket } = meeting
-    await this.#registry.admit(hello)
+    // A caller admits before it proves, unless the hellos show a wrong disk; then this side refuses too.
+    await this.#registry.admit(hello, true)
     const peer = hello.isOperator ? OPERATOR : { nodeId: hello.node, bootEpoch: hello.boot }
     const session = { peer, proof, address: hello.address, protocol: this.#registry.protocolWith(hello) }
     keep(this.#sessions, address, session, SESSIONS_MAX)

@@ -5,6 +5,7 @@
 import { crc32c } from '#base/binary/crc32c'
 import { byteCountOf, copiedCountOf, type Gathered, GatherWriter } from '#base/binary/gathered'
 import { varintBytes } from '#base/binary/varint'
+import { DISK_ORIGINS, type DiskEvidence } from '../trust/disk-evidence.ts'
 import { fixed32Field, lengthPrefix, malformed, readFields, varintField, writeLengthPrefix } from './proto-bytes.ts'
 import type { ProtocolRange } from './protocol-version.ts'
 
@@ -25,6 +26,8 @@ export interface Hello {
   readonly address: string
   /** Of its configuration: what must be the same on all nodes. Empty for an operator's command, and for a release that does not say. */
   readonly numbers: ReadonlyMap<string, number>
+  /** Absent for a release that sends none. */
+  readonly evidence?: DiskEvidence
 }
 
 export interface Sealed {
@@ -40,6 +43,7 @@ export type SnapshotPart =
 const FRAME = 1
 /** In a hello. */
 const NUMBER = 11
+const EVIDENCE = 12
 
 /** All frames in one message. */
 export function encodeFrames(frames: readonly Gathered[]): Gathered {
@@ -60,7 +64,7 @@ export function decodeFrames(message: Buffer): readonly Buffer[] {
   return frames
 }
 
-export function encodeHello({ protocol, cluster, node, disk, boot, peer, nonce, isOperator, address, numbers }: Hello): Buffer {
+export function encodeHello({ protocol, cluster, node, disk, boot, peer, nonce, isOperator, address, numbers, evidence }: Hello): Buffer {
   return Buffer.concat([
     varintField(1, protocol.min),
     ...text(2, cluster),
@@ -73,6 +77,7 @@ export function encodeHello({ protocol, cluster, node, disk, boot, peer, nonce, 
     varintField(9, isOperator ? 1 : 0),
     ...text(10, address),
     ...[...numbers].flatMap(([key, value]) => bytesField(NUMBER, Buffer.concat([...text(1, key), varintField(2, value)]))),
+    ...(evidence === undefined ? [] : bytesField(EVIDENCE, encodeEvidence(evidence))),
   ])
 }
 
@@ -93,6 +98,32 @@ export function decodeHello(message: Buffer): Hello {
     isOperator: value(9) !== 0,
     address: bytes(10).toString(),
     numbers: new Map(all.filter(({ number }) => number === NUMBER).map((field) => decodeNumber(field.bytes))),
+    ...(fields.has(EVIDENCE) && { evidence: decodeEvidence(bytes(EVIDENCE)) }),
+  }
+}
+
+const encodeEvidence = ({ clusterId, generation, origin, hasQuorum, record }: DiskEvidence): Buffer =>
+  Buffer.concat([
+    ...text(1, clusterId),
+    varintField(2, generation),
+    varintField(3, DISK_ORIGINS.indexOf(origin)),
+    varintField(4, hasQuorum ? 1 : 0),
+    varintField(5, record.generation),
+    ...text(6, record.disk),
+    varintField(7, record.boot),
+    varintField(8, record.ownBoot),
+  ])
+
+function decodeEvidence(message: Buffer): DiskEvidence {
+  const fields = new Map(readFields(message).map((field) => [field.number, field]))
+  const value = (number: number): number => fields.get(number)?.value ?? 0
+  const string = (number: number): string => fields.get(number)?.bytes.toString() ?? ''
+  return {
+    clusterId: string(1),
+    generation: value(2),
+    origin: DISK_ORIGINS[value(3)] ?? 'member',
+    hasQuorum: value(4) !== 0,
+    record: { generation: value(5), disk: string(6), boot: value(7), ownBoot: value(8) },
   }
 }
 

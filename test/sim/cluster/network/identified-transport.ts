@@ -10,7 +10,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
-import { PeerFile } from '#server'
+import { type HandshakeObserver, PeerFile } from '#server'
 import { openIdentity } from '../../../../roles/cluster/identity.ts'
 import { isDiskLost, PeerRegistry, type RefusalReason, refusal } from '../../../../src/server/grpc/trust/peer-registry.ts'
 import { decodeHello, encodeHello } from '../../../../src/server/grpc/wire/peer-codec.ts'
@@ -86,9 +86,13 @@ export class IdentifiedTransport implements PeerTransport {
     const loaded = loadConfig({ settings: [`node_id=${this.#node}`] })
     if (loaded.kind !== 'loaded') throw new SimFailure(`the configuration is refused: ${JSON.stringify(loaded.problems)}`)
     const { diskId } = await openIdentity(disk, random.stream('identity'), loaded.config, PLACE)
-    const known = await PeerFile.open(disk, clock)
+    const known = await PeerFile.open(disk, clock, { clusterId: '', generation: 0, origin: 'empty' })
     const self = { clusterName: 'simulated', nodeId: this.#node, diskId, bootEpoch: known.bootEpoch, address: `node-${this.#node}:1` }
-    this.#opened = new PeerRegistry(self, known)
+    const observer: HandshakeObserver = {
+      hasQuorum: () => false,
+      onVerdict: ({ kind }) => kind === 'stop' && this.#refused({ reason: 'disk', node: this.#node }),
+    }
+    this.#opened = new PeerRegistry({ ...self, observer }, known)
   }
 
   /** Whether the peer is taken in; if not, it is told why. */

@@ -33,7 +33,7 @@ test('a node that has lost log which it acknowledged ends with the group, what i
   assert.ok(isPlatformError(reason, ERROR_CODES.dataDamaged), String(reason))
   assert.equal(reason.detail['group'], 1)
   assert.ok(Number(reason.detail['acknowledged']) > Number(reason.detail['found']))
-  assert.match(reason.message, new RegExp(`cluster remove ${id} `))
+  assert.match(reason.message, new RegExp(`cluster rejoin ${id} `))
   assert.equal(group.status().role, 'follower')
   assert.equal(disk.bytes('lost-log').toString(), `${reason.message}\n`)
 })

@@ -6,17 +6,30 @@ import type { Metrics } from '#base/port/metrics'
 import type { NodeId, PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
-import { type ClusterProtection, type ClusterTls, createClusterGrpc, type GrpcServer, type KnownPeers } from '#server'
+import {
+  type ClusterProtection,
+  type ClusterTls,
+  createClusterGrpc,
+  type GrpcServer,
+  type HandshakeObserver,
+  type KnownPeers,
+  refusalText,
+} from '#server'
+import { NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from '../../../../src/server/grpc/trust/disk-evidence.ts'
 
+/** Remembers disks but no incarnations, so that a test can restart a node without carrying its memory over. */
 export class RememberedPeers implements KnownPeers {
+  readonly lineage = { ...UNKNOWN_LINEAGE, origin: 'empty' } as const
+  readonly isAlone = true
+  readonly addresses = new Map<NodeId, string>()
   readonly disks = new Map<NodeId, string>()
 
-  get(node: NodeId): string | undefined {
-    return this.disks.get(node)
+  get(node: NodeId): PeerRecord {
+    return { ...NEVER_MET, disk: this.disks.get(node) ?? '' }
   }
 
-  remember(node: NodeId, diskId: string): Promise<void> {
-    this.disks.set(node, diskId)
+  remember(node: NodeId, { disk }: PeerRecord): Promise<void> {
+    this.disks.set(node, disk)
     return Promise.resolve()
   }
 }
@@ -117,7 +130,11 @@ export class BenchNode {
     const { port = 0, messageBytesMax = 4 * 1024 * 1024 } = options
     const { readTls } = options
     const server = { host: '127.0.0.1', port, protection, messageBytesMax, directSocket, ...(readTls && { readTls }) }
-    const grpc = createClusterGrpc(ports, self, this.known, server, options.protocol)
+    const observer: HandshakeObserver = {
+      hasQuorum: () => false,
+      onVerdict: (verdict, peer) => verdict.kind === 'stop' && crash(new Error(refusalText(verdict, nodeId, peer.node))),
+    }
+    const grpc = createClusterGrpc(ports, { ...self, observer }, this.known, server, options.protocol)
     this.transport = grpc.transport
     this.client = grpc.client
     this.server = grpc.server

@@ -60,24 +60,18 @@ describe('meeting of nodes', () => {
     const [one, two] = await refusedPair(context, { diskId: 'a new disk' }, { known })
     await one.until(() => one.crashes.length > 0)
     assert.match(one.crashes[0]?.message ?? '', /node 2 knows node 1 with another disk/)
-    for (const words of [
-      'robustmq ctl cluster remove 1 --config FILE',
-      'robustmq ctl cluster add NEW HOST:PORT --config FILE',
-      'robustmq ctl cluster promote NEW --config FILE',
-      'join = true',
-      'never used',
-      'an empty data_path',
-    ])
-      assert.ok(one.crashes[0]?.message.includes(words), words)
-    assert.match(two.reasons()[0] ?? '', /node 1 has disk a new disk, but is known with disk the disk before/)
+    assert.match(one.crashes[0]?.message ?? '', /robustmq ctl cluster rejoin 1 --config FILE/)
+    await two.until(() => two.lines.length > 0)
+    assert.match(two.reasons()[0] ?? '', /node 2 knows node 1 with another disk, the disk before/)
     assert.equal(known.disks.get(1), 'the disk before')
   })
 
   it('R35 a wiped peer is not talked to either, and that does not end the node which finds it', async (context) => {
     const known = new RememberedPeers()
     known.disks.set(2, 'the disk before')
-    const [one] = await refusedPair(context, { known }, { diskId: 'a new disk' })
-    assert.match(one.reasons()[0] ?? '', /node 2 has disk a new disk/)
+    const [one, two] = await refusedPair(context, { known }, { diskId: 'a new disk' })
+    assert.match(one.reasons()[0] ?? '', /node 1 knows node 2 with another disk/)
+    assert.match(two.crashes[0]?.message ?? '', /robustmq ctl cluster rejoin 2/)
     assert.deepEqual(one.crashes, [])
   })
 
@@ -86,15 +80,15 @@ describe('meeting of nodes', () => {
     const [one, two] = await refusedPair(context, numbers(4), numbers(8))
     const words = /engine.stripes = (8, node 1 has 4|4, node 2 has 8): all nodes of a cluster need the same/
     for (const node of [one, two]) assert.match(node.reasons()[0] ?? '', words)
-    assert.deepEqual([one.known.get(2), two.known.get(1), one.crashes], [undefined, undefined, []])
+    assert.deepEqual([one.known.disks.get(2), two.known.disks.get(1), one.crashes], [undefined, undefined, []])
   })
 
   it('R35 the disks of peers are remembered by both sides', async (context) => {
     const [one, two] = await pair(context)
     one.send(2, 'a word')
     await two.until(() => two.frames.length === 1)
-    assert.equal(one.known.get(2), 'disk-2')
-    assert.equal(two.known.get(1), 'disk-1')
+    assert.equal(one.known.disks.get(2), 'disk-2')
+    assert.equal(two.known.disks.get(1), 'disk-1')
   })
 
   it('R55 nodes of different releases talk where what they speak overlaps, and refuse each other where it does not', async (context) => {
@@ -108,7 +102,7 @@ describe('meeting of nodes', () => {
     await three.until(() => three.lines.length > 0)
     assert.match(three.reasons()[0] ?? '', /node 3 .* speaks protocol 3 to 4, node 1 speaks 1 to 2: upgrade the older one/)
     assert.equal(one.counts.get('robustmq_grpc_refused_total protocol'), 1)
-    assert.equal(one.known.get(3), undefined)
+    assert.equal(one.known.disks.get(3), undefined)
   })
 
   it('the same secret lets nodes talk', async (context) => {
@@ -125,8 +119,8 @@ describe('meeting of nodes', () => {
     it(`nodes with the secrets "${first}" and "${second}" do not talk, and do not remember each other`, async (context) => {
       const [one, two] = await refusedPair(context, { protection: secret(first) }, { protection: secret(second) })
       assert.match(one.reasons()[0] ?? '', /does not have the secret of the cluster/)
-      assert.equal(one.known.get(2), undefined)
-      assert.equal(two.known.get(1), undefined)
+      assert.equal(one.known.disks.get(2), undefined)
+      assert.equal(two.known.disks.get(1), undefined)
       assert.deepEqual(one.crashes, [])
     })
 
@@ -161,7 +155,7 @@ describe('meeting of nodes', () => {
     assert.equal(await call('/robustmq.Echo/echo', 'robustmq-proof-bin', Buffer.alloc(32)), status.UNAUTHENTICATED)
     assert.equal(await call('/robustmq.Peer/Frames', 'robustmq-proof-bin', Buffer.alloc(0)), status.UNAUTHENTICATED)
     assert.equal(await call('/robustmq.Peer/Meet', 'robustmq-hello-bin', Buffer.from([0xff])), status.INVALID_ARGUMENT)
-    assert.equal(two.known.get(1), undefined)
+    assert.equal(two.known.disks.get(1), undefined)
   })
 
   it('a node that others can reach does not exist without a secret or certificates', async (context) => {

@@ -17,15 +17,17 @@ const clockAt = (nowMs: number) => ({
 
 const open = (disk: SimDisk, nowMs = 1000): Promise<PeerFile> => PeerFile.open(disk, clockAt(nowMs))
 
+const record = (disk: string) => ({ generation: 1, disk, boot: 7, ownBoot: 9 })
+
 describe('file of peers', () => {
   it('remembers disks across starts', async () => {
     const disk = new SimDisk()
     const first = await open(disk)
-    assert.equal(first.get(2), undefined)
-    await Promise.all([first.remember(2, 'two'), first.remember(3, 'three')])
+    assert.equal(first.get(2).disk, '')
+    await Promise.all([first.remember(2, record('two')), first.remember(3, record('three'))])
     const second = await open(disk)
-    assert.equal(second.get(2), 'two')
-    assert.equal(second.get(3), 'three')
+    assert.deepEqual(second.get(2), record('two'))
+    assert.deepEqual(second.get(3), record('three'))
     assert.deepEqual(disk.paths(), ['peers'])
   })
 
@@ -33,18 +35,19 @@ describe('file of peers', () => {
     const disk = new SimDisk()
     const file = await open(disk)
     await file.rememberAddresses(new Map([[1, 'a:1']]))
-    await Promise.all([file.remember(2, 'two'), file.rememberAddresses(new Map([[2, 'b:1']]))])
+    await Promise.all([file.remember(2, record('two')), file.rememberAddresses(new Map([[2, 'b:1']]))])
     const next = await open(disk)
-    assert.deepEqual([next.get(2), ...next.addresses], ['two', [2, 'b:1']])
+    assert.deepEqual([next.get(2).disk, ...next.addresses], ['two', [2, 'b:1']])
   })
 
-  it('R35 a node that is known keeps the disk that it has', async () => {
+  it('R35 forgets a disk only for a later generation', async () => {
     const disk = new SimDisk()
     const file = await open(disk)
-    await file.remember(2, 'two')
-    await file.remember(2, 'another')
-    assert.equal(file.get(2), 'two')
-    assert.equal((await open(disk)).get(2), 'two')
+    await file.remember(2, record('two'))
+    await file.retire(2, 1)
+    assert.deepEqual(file.get(2), record('two'))
+    await file.retire(2, 2)
+    assert.deepEqual((await open(disk)).get(2), { generation: 2, disk: '', boot: 0, ownBoot: 0 })
   })
 
   it('M4 every start has a larger number, also when the clock has gone back', async () => {

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+// Before a cluster node opens its data, it asks every member that it can reach what they remember of it. So it never votes with one member while
+// another holds evidence against its disk. This is also where a readmitted node takes up its new generation (D-050, D-051).
+
+import { isBrokerNode } from '#base/broker-node'
+import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { Disk } from '#base/port/disk'
+import { replacementOf } from '#base/replacement'
+import type { RejoinState } from '#contract/client/cluster/rejoin-client'
+import { RpcRejoinClient } from '#meta'
+import { CryptoRandom, NodeDisk } from '#runtime'
+import { type Hello, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'
+import { type AskingPorts, askMembers, type Reply } from './asking-members.ts'
+import {
+  clearRefusal,
+  firstLineage,
+  hasRaftLog,
+  type Refusal,
+  readRefusal,
+  recordRefusal,
+  refusalError,
+  setAside,
+} from './data-directory.ts'
+import { acceptIdentity, IDENTITY_FILE } from './identity.ts'
+
+/** A member that takes longer counts as unreachable. The handshakes of the running node still apply its evidence. */
+const ANSWER_MS = 3_000
+const WAITING = { told: 'checking its disk with the members', logged: 'waiting to be readmitted by the cluster' }
+
+interface LocalData {
+  readonly disk: Disk
+  /** '' without an identity. */
+  readonly diskId: string
+  readonly peers: PeerFile
+  readonly hasLog: boolean
+  /** It has data, and has never been started in a cluster. */
+  readonly isStandalone: boolean
+  readonly refusal: Refusal | undefined
+}
+
+interface MemberAnswer {
+  readonly hello: Hello
+  /** Undefined at an ordinary restart, and from a member that is starting, has no quorum, or is of an earlier release. */
+  readonly state: RejoinState | undefined
+}
+
+/** Resolves with the configuration to run with. Rejects with dataDamaged when the disk is refused, and as `acceptIdentity` and `askMembers` do. */
+export async function checkDisk(ports: AskingPorts, config: Config): Promise<Config> {
+  const local = await inspect(ports, config)
+  const named = [...(local.refusal?.witnesses ?? []), ...config.metaAddrs].map(({ node, address }) => [node, address] as const)
+  const members = new Map([...local.peers.addresses, ...named].filter(([node]) => node !== config.nodeId && !isBrokerNode(node)))
+  return await askMembers(ports, config, WAITING, async (operator) => {
+    operator.setPeers(members)
+    const replies = await Promise.all([...members.keys()].map((member) => ask(ports.clock, operator, member, config.nodeId, local)))
+    const answers = replies.filter((reply) => reply !== undefined)
+    // The directory is not locked yet. Read after the answers, it cannot look stale because another process is using it.
+    return await conclude(ports, config, await inspect(ports, config), answers)
+  })
+}
+
+async function inspect({ clock, files }: AskingPorts, config: Config): Promise<LocalData> {
+  const disk = await NodeDisk.open(config.dataPath)
+  const identity = (await disk.exists(IDENTITY_FILE)) ? await files.read(disk.fullPath(IDENTITY_FILE)) : undefined
+  const hasLog = await hasRaftLog(disk)
+  return {
+    disk,
+    diskId: identity === undefined ? '' : acceptIdentity(identity, config, config.dataPath).diskId,
+    peers: await PeerFile.inspect(disk, clock, await firstLineage(disk, new CryptoRandom())),
+    hasLog,
+    isStandalone: hasLog && !(await disk.exists(PEER_FILE)),
+    refusal: await readRefusal(disk, files, config.nodeId),
+  }
+}
+
+async function ask(
+  clock: Clock,
+  operator: OperatorClient,
+  member: number,
+  self: number,
+  local: LocalData,
+): Promise<MemberAnswer | undefined> {
+  const inTime = <Answer>(call: Promise<Answer>): Promise<Answer | undefined> =>
+    new Promise((resolve, reject) => {
+      const timer = clock.after(ANSWER_MS, () => resolve(undefined))
+      void call.then(resolve, (error: unknown) => (isPlatformError(error) ? resolve(undefined) : reject(error))).then(() => timer.cancel())
+    })
+  const hello = await inTime(operator.handshake(member))
+  if (hello === undefined) return undefined
+  const mayRejoin = !local.hasLog || (hello.evidence?.record.generation ?? 0) > local.peers.lineage.generation
+  return { hello, state: mayRejoin ? await inTime(new RpcRejoinClient(operator.client, member, ANSWER_MS).state(self)) : undefined }
+}
+
+async function conclude(ports: AskingPorts, config: Config, local: LocalData, answers: readonly MemberAnswer[]): Promise<Reply<Config>> {
+  const { nodeId: node } = config
+  const witnesses = answers.map(({ hello }) => ({ node: hello.node, address: hello.address }))
+  const readmission = openReadmission(local, answers)
+  if (readmission !== undefined) {
+    // Until the new generation is durable, what is left of the old data must not run.
+    await recordRefusal(local.disk, { node, witnesses, text: 'a rejoin was interrupted: start this node while the other members run' })
+    await beginGeneration(ports, local.disk, readmission)
+    return { answer: config }
+  }
+  if (!local.hasLog && answers.some(({ state }) => state?.isRemoved === true))
+    return { problem: `node ${node} was removed from the cluster; readmit it with: robustmq ctl cluster add ${node} HOST:PORT` }
+  const text = evidenceAgainst(config, local, answers)
+  const refusal = text === undefined ? local.refusal : { node, text, witnesses }
+  if (refusal !== undefined) {
+    if (local.refusal === undefined) await recordRefusal(local.disk, refusal)
+    throw refusalError(local.disk, refusal)
+  }
+  const { clusterId, origin } = local.peers.lineage
+  const isOwnCluster = clusterId !== '' && local.peers.isAlone && (origin === 'standalone' || origin === 'empty')
+  if (isOwnCluster && config.join)
+    throw new PlatformError(
+      ERROR_CODES.configInvalid,
+      `join = true, but ${config.dataPath} has the data of a standalone node: a node joins a cluster with an empty data_path`,
+    )
+  // A cluster that began with the data of one node has no other founders, whatever meta_addrs says.
+  const isFounded = answers.some(({ hello }) => hello.evidence?.origin === 'standalone' || hello.evidence?.origin === 'restored')
+  return { answer: isFounded && !local.hasLog ? { ...config, join: true } : config }
+}
+
+/** A newer generation of this node's id that no disk has claimed yet. The data of another cluster of several nodes is never given up for it. */
+function openReadmission({ peers }: LocalData, answers: readonly MemberAnswer[]): RejoinState | undefined {
+  const { clusterId, generation, origin } = peers.lineage
+  const isExpendable = clusterId === '' || (peers.isAlone && origin === 'empty')
+  const isClaimed = (offered: number): boolean =>
+    answers.some(({ hello }) => {
+      const record = hello.evidence?.record
+      return record !== undefined && (record.generation > offered || (record.generation === offered && record.disk !== ''))
+    })
+  return answers
+    .flatMap(({ state }) => state ?? [])
+    .find((state) => state.generation > generation && (isExpendable || state.clusterId === clusterId) && !isClaimed(state.generation))
+}
+
+async function beginGeneration({ clock, logger }: AskingPorts, disk: Disk, { clusterId, generation, indexes }: RejoinState): Promise<void> {
+  const directory = `discarded-${Math.floor(clock.realtime())}`
+  if (await setAside(disk, directory))
+    logger.log('warn', 'moved the previous data aside; delete it to free disk space', { directory: disk.fullPath(directory) })
+  await PeerFile.create(disk, { clusterId, generation, origin: 'member' }, new Map(indexes))
+  await clearRefusal(disk)
+  logger.log('info', 'rejoining the cluster with an empty replica', { generation })
+}
+
+/** Cause and remedy; undefined when the node may start. */
+function evidenceAgainst(
+  { clusterName, nodeId, dataPath }: Config,
+  local: LocalData,
+  answers: readonly MemberAnswer[],
+): string | undefined {
+  const { diskId, peers, hasLog, isStandalone } = local
+  if (!hasLog && peers.addresses.size > 0)
+    return `node ${nodeId} has been a member of a cluster, but its log is missing from ${dataPath}. ${replacementOf(nodeId)}`
+  const registry = new PeerRegistry({ clusterName, nodeId, diskId, bootEpoch: peers.bootEpoch, address: '' }, peers)
+  for (const { hello } of answers) {
+    const verdict = registry.compare(hello)
+    // Standalone data needs no quorum, so it would serve as a second cluster while the dispute lasts.
+    if (verdict.kind === 'stop' || (verdict.kind === 'dispute' && isStandalone)) return refusalText(verdict, nodeId, hello.node)
+  }
+  return undefined
+}

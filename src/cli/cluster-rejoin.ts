@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+// When a node may rejoin under its id, judged from a picture of the cluster (D-051).
+import { hasAssignedId } from '#base/broker-node'
+import type { NodeId } from '#base/port/peer-transport'
+import { replacementOf } from '#base/replacement'
+import { REJOIN_SINCE } from '#contract/client/cluster/rejoin-client'
+import { canDecide, changedGroups, isLog } from './cluster-logs.ts'
+import { type ClusterPicture, type GroupPicture, isMember } from './cluster-look.ts'
+
+export const isRunning = (node: NodeId, { nodes }: ClusterPicture): boolean =>
+  nodes.some((other) => other.node === node && other.problem === undefined)
+
+/** Why an id cannot be used for a new disk in this cluster; undefined when it can. */
+export const reuseObjection = (node: NodeId, { clusterVersion }: ClusterPicture): string | undefined =>
+  clusterVersion >= REJOIN_SINCE
+    ? undefined
+    : `node ${node} was a member before, and its id can be reused only when all members are upgraded. If it is the last one that is not, ` +
+      `run robustmq ctl cluster remove ${node}, then add it again; otherwise give the new node a node_id that was never used`
+
+/** Why the node cannot rejoin now; undefined when it can. */
+export function rejoinObjection(node: NodeId, picture: ClusterPicture): string | undefined {
+  if (hasAssignedId(node)) return `the cluster assigned the id ${node}, and does not reuse it. ${replacementOf(node)}`
+  if (!picture.nodes.some((other) => other.node === node && other.address !== ''))
+    return `node ${node} is no member. To make it one: robustmq ctl cluster add ${node} HOST:PORT`
+  const stuck = changedGroups(picture).find((group) => !canDecide(group, picture))
+  if (stuck === undefined) return reuseObjection(node, picture)
+  const silent = stuck.voters.filter((voter) => !isRunning(voter, picture)).join(', ')
+  return `group ${stuck.group} has no quorum, since these voters do not answer: ${silent}. Start those that have their data; if too few do, see robustmq recover`
+}
+
+/** Logs that have yet to remove the node. A log without a quorum is not waited for, unless the node votes there. */
+export const logsStillWith = (node: NodeId, picture: ClusterPicture): readonly GroupPicture[] =>
+  picture.groups.filter((log) => isLog(log) && (log.voters.includes(node) || (isMember(log, node) && canDecide(log, picture))))
+
+/** What the node still lacks in a group, compared with an earlier picture; undefined for nothing. */
+export function lackIn(group: GroupPicture, node: NodeId, before: GroupPicture | undefined, now: ClusterPicture): string | undefined {
+  if (before === undefined || !isMember(group, node) || !canDecide(group, now)) return undefined
+  const own = now.nodes.find((other) => other.node === node)
+  if (own?.problem !== undefined) return `node ${node} does not answer yet: start it`
+  const applied = own?.groups.find((some) => some.group === group.group)?.applied ?? 0
+  if (applied < before.commit) return `node ${node} has applied ${applied} of ${before.commit} entries`
+  const isShort = before.voters.includes(node) && group.voters.length < Math.min(group.votesMax, before.voters.length)
+  return isShort ? `node ${node} is still fetching older messages` : undefined
+}
