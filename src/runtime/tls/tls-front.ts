@@ -72,7 +72,8 @@ export class TlsFront {
       if (socket.destroyed) return
       if (socket.readableLength === 0) return this.#fail(socket, 'socket hang up')
       const first = socket.read() as Buffer
-      if (first[0] !== HANDSHAKE_RECORD) return this.#refusePlaintext(socket, first)
+      const isAnswered = this.#plaintextAnswer !== undefined && first[0] !== HANDSHAKE_RECORD
+      if (isAnswered || resemblesProxyHeader(first)) return this.#refusePlaintext(socket, first)
       socket.unshift(first)
       socket.off('error', failed).off('close', stopTimer)
       this.server.emit('connection', socket)
