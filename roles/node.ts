@@ -74,8 +74,8 @@ export class Node {
   /** Why the node cannot serve, one reason for each component; empty when it can. */
   unready(): readonly string[] {
     if (this.#state === 'running') return this.#reasons(this.#components)
-    // Of a component that waits for others, one before it may know why.
-    const started = this.#state === 'starting' ? this.#components.slice(0, Math.max(0, this.#startedCount - 1)) : []
+    // The component that is starting, or one before it, may know what the node waits for.
+    const started = this.#state === 'starting' ? this.#components.slice(0, this.#startedCount) : []
     return [`node: ${this.#state}`, ...this.#reasons(started)]
   }
 

@@ -142,6 +142,13 @@ describe('Node', () => {
     assert.deepEqual(node.unready(), ['node: stopping'])
   })
 
+  it('names what the starting component waits for', async () => {
+    const { component, node } = stage()
+    const observed: string[] = []
+    await node.start([component('raft', { start: async () => void observed.push(...node.unready()), unready: () => 'no quorum' })])
+    assert.deepEqual(observed, ['node: starting', 'raft: no quorum'])
+  })
+
   it('hands a configuration over in the order of the start; one that fails does not keep it from the others', async () => {
     const { events, component, node } = stage()
     const outcome = loadConfig({})
