@@ -134,7 +134,7 @@ export function composeMember(
   const health = composeHealth(ports, config, alarms, nodes, { ...shown, engineShortage: placement.engineShortage }, host, cluster.relays)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
-  const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging)
+  const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
   const starting = [service, ...trust.late, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components, roster]
   return [

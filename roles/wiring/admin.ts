@@ -25,6 +25,7 @@ import {
   createApi,
   createIngestApp,
   createRegistryApp,
+  type ForwardingPeers,
   type HttpListener,
   HttpServer,
   type MetricsSource,
@@ -35,7 +36,10 @@ import {
   type RaftGroupReport,
   type Room,
   RuntimeConfig,
+  relayedAddressOf,
+  withForwarding,
 } from '#server'
+import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf } from './admin-port.ts'
 
 /** What the admin server shows of the node that it is a part of. */
@@ -83,6 +87,7 @@ export function composeAdmin(
   tables: ClusterTables,
   routes: readonly ApiRoute[],
   { ingest, registry = [] }: OtherApis = {},
+  peers?: ForwardingPeers,
 ): AdminParts {
   const { nodeId, clusterName, roles } = config
   const { process } = view
@@ -101,7 +106,7 @@ export function composeAdmin(
     clock,
     logger,
     identify: (...request) => access.identify(...request),
-    addressOf: (context) => addressOf((context.env as HttpBindings).incoming),
+    addressOf: (context) => relayedAddressOf(context) ?? addressOf((context.env as HttpBindings).incoming),
     commandLineOf,
     takesMessages: ingest !== undefined,
   }
@@ -121,6 +126,8 @@ export function composeAdmin(
     registry: registryApp,
     ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }),
   })
+  const forwarding = { destinationOf: destinationOf.bind(undefined, roles), forOtherNodes: access.forOtherNodes.bind(access) }
+  const { fetch } = peers === undefined ? app : withForwarding(app, { ...apiOptions, ...peers, ...forwarding })
   const options = {
     ...adminPortOf(ports, config),
     whenHeld: { logger, nobodyListens },
@@ -137,7 +144,7 @@ export function composeAdmin(
       }),
   }
   return {
-    server: [access.localToken, new HttpServer(clock, options, app.fetch)],
+    server: [access.localToken, new HttpServer(clock, options, fetch)],
     access: [access, ...followers],
   }
 }

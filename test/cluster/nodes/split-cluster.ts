@@ -21,7 +21,7 @@ export interface SplitCluster {
 }
 
 export async function startSplitCluster(context: TestLife, config = ''): Promise<SplitCluster> {
-  const settings = [`admin.password=${PASSWORD}`, 'mqtt.sys_interval=1s']
+  const settings = [`admin.password=${PASSWORD}`, 'mqtt.sys_interval=1s', 'engine.stripes=2', 'meta.data_groups=4']
   const cluster = await MetaCluster.startLayout(context, { ...SPLIT_LAYOUT, brokers: 0 }, { settings, config })
   const startBroker = async (name: string): Promise<SplitBroker> => {
     const port = await freePort()

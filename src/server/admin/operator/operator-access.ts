@@ -34,6 +34,8 @@ export type Login =
 
 const TOKEN = z.object({ name: z.string(), revision: z.string(), expires: z.number() })
 const TOKEN_KEY = 'token-key'
+/** The revision of a token that stands in for a node's local token. Those of operators are hexadecimal. */
+const LOCAL_REVISION = 'local'
 const KEY_BYTES = 32
 /** Checked in place of the password of an operator who does not exist, so that the answer takes as long. */
 const DECOY = `scrypt$32768$8$1$${'A'.repeat(22)}==$${'A'.repeat(43)}=`
@@ -144,6 +146,13 @@ export class OperatorAccess implements Component {
     }
   }
 
+  /** The Authorization header for a request that is forwarded. Other nodes do not know the local token, so it is exchanged for a signed one. */
+  forOtherNodes(authorization: string): string {
+    const [, token = ''] = /^bearer +(\S+)$/i.exec(authorization.trim()) ?? []
+    if (!this.localToken.matches(token)) return authorization
+    return `Bearer ${this.#tokenOf(FIRST_OPERATOR, { revision: LOCAL_REVISION }, this.#now() + this.#options.tokenLifetimeMs)}`
+  }
+
   /** A new API key. Its secret is known to nobody afterwards. */
   async createKey(name: string, key: Omit<ApiKey, 'secretHash' | 'createdMs'>): Promise<string> {
     const secret = this.#ports.random.bytes(KEY_BYTES).toString('hex')
@@ -176,6 +185,7 @@ export class OperatorAccess implements Component {
     if (given.length !== expected.length || !hashing.isEqual(given, expected)) return undefined
     const { data } = TOKEN.safeParse(JSON.parse(Buffer.from(content, 'base64url').toString()))
     if (data === undefined || data.expires * 1000 <= this.#now()) return undefined
+    if (data.revision === LOCAL_REVISION) return { name: data.name, role: 'admin', address }
     const operator = this.operators.entries.get(data.name)
     return operator?.revision === data.revision ? { name: data.name, role: operator.role, address } : undefined
   }
@@ -187,7 +197,7 @@ export class OperatorAccess implements Component {
     return isRight ? { name: `key ${name}`, role: key.role, address } : undefined
   }
 
-  #tokenOf(name: string, { revision }: Operator, expiresMs: number): string {
+  #tokenOf(name: string, { revision }: Pick<Operator, 'revision'>, expiresMs: number): string {
     const content = Buffer.from(JSON.stringify({ name, revision, expires: Math.floor(expiresMs / 1000) })).toString('base64url')
     return `${content}.${this.#seal(content).toString('base64url')}`
   }
