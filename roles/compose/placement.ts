@@ -65,7 +65,7 @@ export function composePlacement(
     leads: () => metadata.leads,
     replaceAfterMs: () => cluster.replaceAfter,
   })
-  const brokers = new BrokerNodes(ports, nodeId, tables, members, lives, meta, !isWorker)
+  const brokers = new BrokerNodes(ports, nodeId, tables, members, lives, statusOf, meta, !isWorker)
   const bootstrap = { self: nodeId, stripes, votesMax, statusOf, members: () => duties.memberRoles() }
   return {
     early: [

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes without data come and go by themselves: they are let in when they ask, follow all groups of the metadata without a vote, and are let go when they say so, or were dead for a minute.
+// A node registers and sends heartbeats only once it has caught up, which can take much longer. Until then, answering a probe counts as liveness.
 // Logs have the members that the metadata has.
 import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
-import { isPlatformError, messageOf } from '#base/error'
+import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
@@ -15,6 +16,8 @@ import type { ConfChange, RaftGroup } from '#raft'
 const ROUND_MS = 250
 /** A dead node stays for so long: it may only have been out of reach. */
 const DEAD_MS_MAX = 60_000
+/** Pause between probes of nodes without a live incarnation. */
+const PROBE_MS = 5_000
 /** So many ids of nodes that are gone are remembered: whoever lets one in may not have heard of the last ones yet, and must not give their ids again. */
 const GONE_MAX = 100
 
@@ -36,6 +39,9 @@ export interface NodeAddresses {
   removeAddress(node: NodeId): Promise<void>
 }
 
+/** Any call that a node answers while it starts. Rejects with a PlatformError when the node does not answer. */
+type Probe = (node: NodeId) => Promise<object>
+
 export class BrokerNodes implements Component {
   readonly name = 'broker nodes'
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
@@ -43,12 +49,14 @@ export class BrokerNodes implements Component {
   readonly #table: ClusterTable<AdmittedNode>
   readonly #addresses: NodeAddresses
   readonly #lives: NodeLives
+  readonly #probe: Probe
   /** The first one is that of the metadata: whoever leads it judges who is dead. */
   readonly #groups: readonly Pick<RaftGroup, 'leads' | 'status' | 'changeMembers'>[]
-  /** Since when nodes count as dead here, or have not begun. */
-  #deadSinceMs: ReadonlyMap<NodeId, number> = new Map()
+  /** For each node without a live incarnation: when that was noticed, or when the node last answered a probe. */
+  #deadSinceMs = new Map<NodeId, number>()
   readonly #leavesAlone: boolean
   readonly #rounds: Rounds
+  readonly #probes: Rounds
   #isLeaving = false
   #followed: Promise<void> | undefined
 
@@ -59,6 +67,7 @@ export class BrokerNodes implements Component {
     tables: ClusterTables,
     addresses: NodeAddresses,
     lives: NodeLives,
+    probe: Probe,
     groups: readonly Pick<RaftGroup, 'leads' | 'status' | 'changeMembers'>[],
     leavesAlone = true,
   ) {
@@ -67,14 +76,17 @@ export class BrokerNodes implements Component {
     this.#table = tables.table('brokerNodes', readNode)
     this.#addresses = addresses
     this.#lives = lives
+    this.#probe = probe
     this.#groups = groups
     this.#leavesAlone = leavesAlone
     this.#rounds = new Rounds(ports.clock, ROUND_MS, () => this.#round())
+    this.#probes = new Rounds(ports.clock, PROBE_MS, () => this.#probeAll())
   }
 
   async start(): Promise<void> {
     await this.#known()
     this.#rounds.start()
+    this.#probes.start()
   }
 
   /** This node has taken leave of the others, so that it is in no group is as it should be. */
@@ -85,6 +97,7 @@ export class BrokerNodes implements Component {
   /** A node without data leaves for good. */
   async stop(): Promise<void> {
     this.#rounds.stop()
+    this.#probes.stop()
     if (!isBrokerNode(this.#self)) return
     this.#isLeaving = true
     if (!this.#leavesAlone) return
@@ -135,7 +148,7 @@ export class BrokerNodes implements Component {
   async #round(): Promise<void> {
     const present = [...this.#table.entries].filter(([, { isGone }]) => isGone !== true).map(([name]) => Number(name))
     for (const group of this.#groups) if (group.leads) await this.#match(group, present)
-    if (this.#groups[0]?.leads !== true) this.#deadSinceMs = new Map()
+    if (this.#groups[0]?.leads !== true || present.length === 0) this.#deadSinceMs = new Map()
     else await this.#letGoOfDead(present)
   }
 
@@ -150,7 +163,6 @@ export class BrokerNodes implements Component {
   }
 
   async #letGoOfDead(present: readonly NodeId[]): Promise<void> {
-    if (present.length === 0) return
     const nowMs = this.#ports.clock.monotonic()
     const lives = await this.#lives.lives()
     const isAlive = (node: NodeId): boolean => lives.some((life) => life.node === node && !this.#lives.isFenced(life))
@@ -158,6 +170,14 @@ export class BrokerNodes implements Component {
     this.#deadSinceMs = new Map(dead.map((node) => [node, this.#deadSinceMs.get(node) ?? nowMs]))
     for (const [node, sinceMs] of this.#deadSinceMs)
       if (nowMs - sinceMs >= DEAD_MS_MAX) await this.#unlessPassing(() => this.dismiss(node), `node ${node} is dead, and stays for now`)
+  }
+
+  async #probeAll(): Promise<void> {
+    const probes = [...this.#deadSinceMs.keys()].map(async (node) => {
+      const answer = await this.#probe(node).catch(ignoreFailure)
+      if (answer !== undefined) this.#deadSinceMs.set(node, this.#ports.clock.monotonic())
+    })
+    await Promise.all(probes)
   }
 
   async #unlessPassing(work: () => Promise<void>, otherwise: string): Promise<void> {

@@ -155,7 +155,12 @@ test('Kafka clients are sent to brokers, and the engines are the replicas', asyn
 
 test('the schema registry answers on every role', async () => {
   const body = JSON.stringify({ schema: '"string"' })
-  assert.deepEqual(await (await request(meta, '/registry/subjects/orders-value/versions', { method: 'POST', body })).json(), { id: 1, schema: '"string"', subject: 'orders-value', version: 1 })
+  assert.deepEqual(await (await request(meta, '/registry/subjects/orders-value/versions', { method: 'POST', body })).json(), {
+    id: 1,
+    schema: '"string"',
+    subject: 'orders-value',
+    version: 1,
+  })
   for (const node of [meta, engine, second.process])
     await eventually(async () => assert.deepEqual(await (await request(node, '/registry/subjects')).json(), ['orders-value']))
 })

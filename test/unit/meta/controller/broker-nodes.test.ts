@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Ids of nodes without data: no two nodes ever have the same.
+// Broker-only nodes: their ids are unique, and only dead ones are evicted.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
-import { BrokerNodes } from '../../../../src/meta/controller/broker-nodes.ts'
+import { type AdmittedNode, BrokerNodes } from '../../../../src/meta/controller/broker-nodes.ts'
+import { NOTHING_KNOWN } from '../../../../src/raft/raft-group.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 /** What the cluster has; a node knows of it once it has followed the table. */
@@ -31,12 +35,17 @@ class Stored {
   }
 }
 
-function nodeOf(stored: Stored): BrokerNodes {
+function nodeOf(stored: Stored, clock = new HandClock(), answering: ReadonlySet<number> = new Set()): BrokerNodes {
   const logger = { log: () => undefined, scope: () => logger }
   const addresses = { setAddress: async () => undefined, removeAddress: async () => undefined }
   const lives = { lives: async () => [], isFenced: () => false }
   const tables = { table: () => stored.table() } as never
-  return new BrokerNodes({ clock: new HandClock(), logger }, 1, tables, addresses, lives, [])
+  const probe = async (node: number): Promise<object> => {
+    if (!answering.has(node)) throw new PlatformError(ERROR_CODES.unreachable, 'no answer')
+    return {}
+  }
+  const metadata = { leads: true, status: () => ({ id: 0, ...NOTHING_KNOWN }), changeMembers: async () => undefined }
+  return new BrokerNodes({ clock, logger }, 1, tables, addresses, lives, probe, [metadata])
 }
 
 it('a node that is asked before it has started gives no id that others have had', async () => {
@@ -59,4 +68,23 @@ it('ids of nodes that are gone are forgotten, but for the last ones', async () =
   }
   assert.equal(new Set(ids).size, 250)
   assert.equal(stored.entries.size, 100)
+})
+
+it('a broker that is still catching up stays while it answers, and is evicted a minute after it stops', async () => {
+  const [stored, clock, answering] = [new Stored(), new HandClock(), new Set<number>()]
+  const leader = nodeOf(stored, clock, answering)
+  await leader.start()
+  const [slow, dead] = [await leader.admit('slow'), await leader.admit('dead')]
+  const evictedAfter = async (seconds: number): Promise<readonly number[]> => {
+    for (let second = 0; second < seconds; second++) {
+      clock.pass(1_000)
+      await setImmediate()
+    }
+    return [slow, dead].filter((node) => (stored.entries.get(String(node)) as AdmittedNode).isGone)
+  }
+  answering.add(slow)
+  assert.deepEqual(await evictedAfter(600), [dead])
+  answering.clear()
+  assert.deepEqual(await evictedAfter(50), [dead])
+  assert.deepEqual(await evictedAfter(15), [slow, dead])
 })
