@@ -95,6 +95,9 @@ export class RaftHost implements Component {
       finishInstallation: (lane, recovered, machine) => this.#finishInstallation(lane, recovered, machine),
       meet: (group) => must(this.#hub, 'a group with other members has a transport').add(group),
       findLog: (group, lane) => this.homes.find(group, lane),
+      resumeTicks: () => {
+        if (this.#ticks === undefined && this.#phase !== 'crashed') this.#tick()
+      },
       part: (id) => {
         this.#hub?.remove(id)
         this.#unawaited.delete(id)

@@ -54,6 +54,8 @@ export interface LateGroupsHost {
   /** The group meets its replicas on other nodes from now on, or no more. */
   readonly meet: (group: GroupDriver) => void
   readonly part: (id: GroupId) => void
+  /** Restarts the tick timer, which a standalone node stops once all its groups lead. */
+  readonly resumeTicks: () => void
 }
 
 /** An ending group has so many ticks; one that is alone needs none. */
@@ -153,8 +155,9 @@ export class LateGroups {
       if (known === undefined && members.voters[0] === node) await group.stand()
       return
     }
-    // A voter that is alone leads after its first tick, and needs no more of them.
+    // A sole voter leads after its first tick. One restored from a cluster's backup must first apply the removal of the other members.
     group.tick()
+    if (group.needsTicks) this.#host.resumeTicks()
     await group.serving()
   }
 
