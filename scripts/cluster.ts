@@ -79,12 +79,12 @@ interface Ports {
   readonly wss: number
 }
 
-/** `next` counts the nodes from 0. The first one has the ports of a node on its own, unless `first` is given. */
-function portsOf(next: number, first: number | undefined): Ports {
-  const nextTen = PORTS_PER_NODE * next
+/** `index` counts the nodes from 0. The first one has the ports of a node on its own, unless `first` is given. */
+function portsOf(index: number, first: number | undefined): Ports {
+  const offset = PORTS_PER_NODE * index
   if (first === undefined)
-    return { mqtt: 1883 + next, http: 58080 + next, grpc: 1228 + next, ws: 8083 + nextTen, tls: 8883 + next, wss: 8084 + nextTen }
-  const from = first + nextTen
+    return { mqtt: 1883 + index, http: 58080 + index, grpc: 1228 + index, ws: 8083 + offset, tls: 8883 + index, wss: 8084 + offset }
+  const from = first + offset
   return { mqtt: from, http: from + 1, grpc: from + 2, ws: from + 3, tls: from + 4, wss: from + 5 }
 }
 

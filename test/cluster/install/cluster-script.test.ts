@@ -4,19 +4,23 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { freePortsFrom, ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { StoredMessages } from './stored-messages.ts'
 
 const SCRIPT = fileURLToPath(new URL('../../../scripts/cluster.js', import.meta.url))
 const PORTS = 30
+const SPLIT_PORTS = 80
+
+async function runIn(directory: string, words: readonly string[], code = 0): Promise<string> {
+  const script = await ServerProcess.run(['--directory', directory, ...words], SCRIPT)
+  assert.equal(await script.exited, code, script.stdout + script.stderr)
+  return script.stdout
+}
 
 test('three nodes start, one is killed and started again, Ctrl-C stops all', async (context) => {
   // Before the directory goes, in which the nodes are found.
   context.after(() => command('stop'))
   const directory = temporaryDirectory(context)
-  const command = async (...words: readonly string[]): Promise<string> => {
-    const script = await ServerProcess.run(['--directory', directory, ...words], SCRIPT)
-    assert.equal(await script.exited, 0, script.stdout + script.stderr)
-    return script.stdout
-  }
+  const command = (...words: readonly string[]): Promise<string> => runIn(directory, words)
   const cluster = await ServerProcess.run(['--directory', directory, '--ports', String(await freePortsFrom(PORTS))], SCRIPT)
   await cluster.untilWritten('Press Ctrl-C')
   for (const node of [1, 2, 3]) assert.match(cluster.stdout, new RegExp(`^node ${node} is ready: http 127\\.0\\.0\\.1:`, 'm'))
@@ -31,6 +35,36 @@ test('three nodes start, one is killed and started again, Ctrl-C stops all', asy
 
   assert.equal(await cluster.stop('SIGINT'), 0)
   assert.equal(await command('status'), 'node 1 does not run\nnode 2 does not run\nnode 3 does not run\n')
+})
+
+test('the split layout survives the loss of one node of each role, and keeps its data apart from the other layout', async (context) => {
+  context.after(() => command('stop'))
+  const directory = temporaryDirectory(context)
+  const command = (...words: readonly string[]): Promise<string> => runIn(directory, words)
+  const port = await freePortsFrom(SPLIT_PORTS)
+  const start = ['--background', '--ports', String(port)]
+  const [broker1, broker2] = [
+    { prefix: [], port },
+    { prefix: [], port: port + 10 },
+  ]
+  await command('--split', ...start)
+  assert.match(await command('status'), /^8 nodes/m)
+  const messages = await StoredMessages.subscribe(broker1)
+  await messages.publish(broker2, 'all up')
+  assert.match(await runIn(directory, start, 1), /is running in .* Stop it first/)
+
+  const killed = ['meta1', 'engine1', 'broker2']
+  for (const name of killed) await command('kill', name)
+  assert.match(await command('status'), /^node engine1 does not run$/m)
+  await messages.publish(broker1, 'three down')
+  for (const name of killed) assert.match(await command('start', name), new RegExp(`^node ${name} is ready`))
+  await command('stop')
+
+  assert.match(await command(...start), /keeps its own data/)
+  assert.match(await command('status'), /^3 nodes/m)
+  await command('stop')
+  await command('--split', ...start)
+  await messages.verify(broker2)
 })
 
 test('help is there for those who ask, and for those who mistype', async () => {

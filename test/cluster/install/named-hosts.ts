@@ -48,7 +48,11 @@ export class NamedHosts {
   /** Gives a host an address, in place of the one that it had. From now on all hosts know it by its name. */
   join(name: string, address: string): void {
     const namespace = this.#namespace(name)
-    if (this.#addresses.has(name)) ip('-n', namespace, 'address', 'flush', 'dev', 'eth0')
+    if (this.#addresses.has(name)) {
+      ip('-n', namespace, 'address', 'flush', 'dev', 'eth0')
+      // The new address may have been another host's.
+      for (const other of this.#names) ip('-n', this.#namespace(other), 'neighbour', 'flush', 'all')
+    }
     ip('-n', namespace, 'address', 'add', `${address}/24`, 'dev', 'eth0')
     this.#addresses.set(name, address)
     this.#writeNames()

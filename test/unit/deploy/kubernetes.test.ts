@@ -1,26 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // deploy/kubernetes: the objects are what Kubernetes takes, they fit each other, and their environment configures three nodes that find each other.
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1.js'
 import type { Container, Service } from 'kubernetes-types/core/v1.js'
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js'
 import ts from 'typescript'
-import { parseAllDocuments } from 'yaml'
 import { readConfig } from '../../../roles/configuration/configuration.ts'
+import { type Manifest, manifestsIn, ROOT, workloadsOf } from './manifests.ts'
 import { environmentOf, serviceLinks } from './pod-environment.ts'
 
-const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
-const DIRECTORY = join(ROOT, 'deploy/kubernetes')
-
-type Manifest = { readonly apiVersion: string; readonly kind: string }
-const manifests = readdirSync(DIRECTORY)
-  .filter((name) => name.endsWith('.yaml') && name !== 'kustomization.yaml')
-  .flatMap((name) => parseAllDocuments(readFileSync(join(DIRECTORY, name), 'utf8')).map((document) => document.toJS() as Manifest))
-const ofKind = <T>(kind: string): readonly T[] => manifests.filter((manifest) => manifest.kind === kind) as unknown as readonly T[]
+const manifests = manifestsIn('deploy/kubernetes')
+const split = manifestsIn('deploy/kubernetes/split')
+const ofKind = <T>(kind: string, from = manifests): readonly T[] =>
+  from.filter((manifest) => manifest.kind === kind) as unknown as readonly T[]
 
 /** What the types of Kubernetes say against objects: unknown and missing fields, and values of another type. */
 function typeErrors(objects: readonly Manifest[]): readonly string[] {
@@ -52,7 +46,7 @@ suite('deploy/kubernetes', () => {
   const container = pod?.spec?.containers[0] as Container
 
   test('every object is one that Kubernetes knows', () => {
-    assert.deepEqual(typeErrors(manifests), [])
+    assert.deepEqual(typeErrors([...manifests, ...split]), [])
     const misspelt = { apiVersion: 'v1', kind: 'Service', spec: { publishNotReady: true } }
     assert.match(typeErrors([misspelt]).join(), /publishNotReady/)
     assert.match(typeErrors([{ ...misspelt, spec: { ports: [{ port: '1883' }] } } as Manifest]).join(), /number/)
@@ -99,4 +93,18 @@ suite('deploy/kubernetes', () => {
         [1, 2, 3].map((node) => ({ node, address: `robustmq-${node}.${nodes.spec?.serviceName}:1228` })),
       )
   })
+})
+
+test('in the split layout every selector matches one role, and clients reach brokers only', () => {
+  const workloads = workloadsOf(split)
+  const rolesOf = (selector: Readonly<Record<string, string>> = {}): string =>
+    workloads
+      .filter(({ spec }) => Object.entries(selector).every(([label, value]) => spec?.template.metadata?.labels?.[label] === value))
+      .map((workload) => environmentOf(workload, 0)['ROBUSTMQ_ROLES'])
+      .join()
+  const services = ofKind<Service>('Service', split).map(({ metadata, spec }) => [metadata?.name, rolesOf(spec?.selector)])
+  assert.deepEqual(Object.fromEntries(services), { robustmq: 'broker', 'robustmq-meta': 'meta', 'robustmq-engine': 'engine' })
+  const owners = [...workloads, ...ofKind<PodDisruptionBudget>('PodDisruptionBudget', split)]
+  assert.equal(owners.length, 5)
+  for (const { metadata, spec } of owners) assert.equal(`robustmq-${rolesOf(spec?.selector?.matchLabels)}`, metadata?.name)
 })

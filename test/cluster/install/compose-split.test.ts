@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+// docker-compose.split.yml without Docker, through the procedures of docs/containers.md.
+import assert from 'node:assert/strict'
+import { readFileSync, rmSync } from 'node:fs'
+import { test } from 'node:test'
+import type { ClusterPicture } from '../../../src/cli/cluster-look.ts'
+import { eventually } from '../eventually.ts'
+import { Containers, servicesOf } from './compose-containers.ts'
+import { NamedHosts } from './named-hosts.ts'
+import { type Broker, StoredMessages } from './stored-messages.ts'
+
+test('the split layout keeps every message while engines are added, moved, emptied and removed', async (context) => {
+  const services = servicesOf('docker-compose.split.yml')
+  const initial = Object.entries(services).flatMap(([name, { deploy }]) =>
+    deploy === undefined ? [name] : Array.from({ length: deploy.replicas }, (_, index) => `${name}-${index + 1}`),
+  )
+  const names = [...initial, 'engine-4', 'broker-3']
+  const hosts = NamedHosts.open(context, names)
+  if (hosts === undefined) return context.skip('hosts of their own take Linux, root and iproute2')
+  const addressOf = (name: string): string => `10.213.0.${names.indexOf(name) + 1}`
+  for (const name of names) hosts.join(name, addressOf(name))
+  const containers = new Containers(context, services, hosts)
+  const up = (...some: readonly string[]): Promise<unknown> =>
+    Promise.all(some.map(async (name) => (await containers.start(name)).untilReady()))
+  const broker = (name: string): Broker => ({ prefix: hosts.commandOn(name), port: containers.process(name).port })
+  const ctl = (...words: readonly (string | number)[]): Promise<string> =>
+    containers.exec('meta1', ['ctl', 'cluster', '--timeout', '150s', ...words.map(String)])
+  const status = async (): Promise<ClusterPicture> => JSON.parse(await ctl('status', '--json')) as ClusterPicture
+  const idOf = (name: string): number => Number(/"node_id":([0-9]*)/.exec(readFileSync(`${containers.dataOf(name)}/identity`, 'utf8'))?.[1])
+  const untilVoting = (...engines: readonly number[]): Promise<void> =>
+    eventually(
+      async () => {
+        const logs = (await status()).groups.filter(({ votesMax }) => votesMax > 0)
+        assert.deepEqual(new Set(logs.flatMap(({ voters }) => voters)), new Set(engines.map((number) => idOf(`engine-${number}`))))
+        for (const { voters } of logs) assert.equal(voters.length, 3)
+      },
+      { intervalMs: 4_000, timeoutMs: 150_000 },
+    )
+
+  await up(...initial.toReversed())
+  await untilVoting(1, 2, 3)
+  for (const name of ['meta1', 'engine-1', 'broker-1']) containers.checkHealth(name)
+  const messages = await StoredMessages.subscribe(broker('broker-1'))
+  await messages.publish(broker('broker-2'), 'at first')
+
+  await context.test('scaling up needs no command', async () => {
+    await up('engine-4', 'broker-3')
+    await untilVoting(1, 2, 3, 4)
+    await messages.publish(broker('broker-3'), 'scaled up')
+  })
+
+  await context.test('scaling down takes a drain, and the removed volume is refused', async () => {
+    await ctl('drain', idOf('engine-4'))
+    await ctl('remove', idOf('engine-4'))
+    await Promise.all(['engine-4', 'broker-3'].map((name) => containers.process(name).stop()))
+    await untilVoting(1, 2, 3)
+    await assert.rejects(up('engine-4'), /was removed from the cluster.*empty data_path/)
+    await messages.publish(broker('broker-1'), 'scaled down')
+  })
+
+  await context.test('two engines swap addresses and keep their ids', async () => {
+    const swapped = ['engine-1', 'engine-2']
+    const ids = swapped.map(idOf)
+    await Promise.all(swapped.map((name) => containers.process(name).kill()))
+    hosts.join('engine-1', addressOf('engine-2'))
+    hosts.join('engine-2', addressOf('engine-1'))
+    await up(...swapped)
+    await ctl('wait')
+    const { nodes } = await status()
+    assert.deepEqual(
+      ids.map((id) => nodes.find(({ node }) => node === id)?.address),
+      swapped.toReversed().map((name) => `${addressOf(name)}:1228`),
+    )
+    await messages.publish(broker('broker-2'), 'swapped')
+  })
+
+  await context.test('an engine with an empty volume joins under a new id, and the old id can be removed', async () => {
+    const old = idOf('engine-3')
+    await containers.process('engine-3').kill()
+    rmSync(containers.dataOf('engine-3'), { recursive: true })
+    await up('engine-3')
+    assert.equal(idOf('engine-3'), 1_000_005)
+    assert.match(await ctl('status'), new RegExp(`node ${old} does not answer: .*another node now has its last address`))
+    await messages.publish(broker('broker-1'), 'emptied')
+    await ctl('drain', old)
+    await ctl('remove', old)
+    await untilVoting(1, 2, 3)
+  })
+
+  await context.test('after a stop and start of all containers every message is delivered', async () => {
+    await Promise.all(initial.map((name) => containers.process(name).stop()))
+    await up(...initial)
+    await messages.verify(broker('broker-2'))
+  })
+})
