@@ -48,7 +48,7 @@ export const SCHEMA = section('', {
     min: 1,
     max: 65535,
     fixed: true,
-    text: 'Identity of this node: unique in the cluster.',
+    text: 'Identity of this node: unique in the cluster. Without it, an engine that has no meta role is assigned one.',
   }),
   roles: list({
     default: ['meta', 'broker', 'engine'],
