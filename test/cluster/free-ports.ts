@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { connect, createServer, type Server } from 'node:net'
 
-const BLOCK_PORTS = 64
+const BLOCK_PORTS = 96
 /** Linux takes ports of outgoing connections from here on, others from higher up. */
 const OUTGOING_PORT_MIN = 32_768
 /** `fetch` refuses some ports, of which 10080 is the highest. */

@@ -30,8 +30,9 @@ test('the pods store messages, and a rescheduled engine is found at its new addr
     running.set(name, await ServerProcess.start({ ...podOf(name), config, prefix: hosts.commandOn(name), context }))
   }
   const broker = (name: string): Broker => ({ prefix: hosts.commandOn(name), port: running.get(name)?.port ?? 0 })
+  const meta = podOf('robustmq-meta-1')
   const wait = (): Promise<string> =>
-    runOn(hosts.commandOn('robustmq-meta-1'), ['ctl', 'cluster', 'wait'], podOf('robustmq-meta-1').environment)
+    runOn(hosts.commandOn(meta.name), ['ctl', 'cluster', 'wait', '--config', `${meta.directory}/config.toml`], meta.environment)
   for (const [index, { name, service }] of pods.entries()) {
     hosts.join(name, `10.213.0.${index + 1}`)
     if (service !== undefined) hosts.addName(name, `${name}.${service}`, `10.213.0.${index + 101}`)

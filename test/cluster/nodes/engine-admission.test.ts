@@ -72,6 +72,14 @@ test('engines without a node_id', { skip: withoutOpenssl }, async (context) => {
     await moved.kill()
   })
 
+  await context.test('may have the broker role too', async () => {
+    const both = await spawn('both', engineConfig.replace('["engine"]', '["broker", "engine"]'))
+    await both.untilReady()
+    assert.equal(idOf(both), 1_000_003)
+    assert.match(both.stdout, / mqtt /)
+    await both.kill()
+  })
+
   await context.test('are refused by another cluster', async () => {
     await Promise.all([meta.kill(), a.kill()])
     await spawn('other', metaConfig, metaPort)
