@@ -7,7 +7,7 @@ import { Transform } from 'node:stream'
 import type { TestLife } from './server-process.ts'
 
 /** Finding the owners of connections blocks every gate of the test, so new connections are looked up in batches. */
-const BATCH_MS = 50
+const BATCH_MS = 400
 
 interface Passage {
   readonly client: Socket

@@ -14,11 +14,13 @@ import type { ServerProcess } from '../server-process.ts'
 const TOPICS = 16
 
 async function untilLinkAlarm(nodes: readonly ServerProcess[], value: 0 | 1): Promise<void> {
-  for (const { httpPort } of nodes)
-    await eventually(async () => {
+  for (const { httpPort } of nodes) {
+    const check = async (): Promise<void> => {
       const metrics = await (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text()
       assert.equal(/^robustmq_alarm\{.*alarm="link".*\} (\d)/m.exec(metrics)?.[1], String(value))
-    })
+    }
+    await eventually(check, { intervalMs: 1_000 })
+  }
 }
 
 /** Returns the topics of the messages as they arrive. */
