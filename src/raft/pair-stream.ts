@@ -4,10 +4,12 @@
 //   stream := pair* end                         cut anywhere into chunks
 //   pair   := key-bytes-u32 value-bytes-u32 key value
 //   end    := 0-u32 8-u32 pairs-u64             a stream without it is cut short, which is never taken for less data (R43)
+
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvOperation, KvPair, KvRange } from '#base/port/kv'
+import type { InstalledSnapshot } from './state-machine.ts'
 
 const CHUNK_BYTES = 1 << 18
 const HEADER_BYTES = 8
@@ -25,6 +27,35 @@ export interface StoredPairs {
   readonly record: Buffer
   /** For errors. */
   readonly what: string
+}
+
+/** Decoders of a state machine. They throw a PlatformError for what they cannot read. */
+interface PairChecks {
+  /** The applied index that the record states. */
+  indexOf(record: Buffer): number
+  /** Is given every other pair, with its whole key. */
+  validate?(pair: KvPair): void
+}
+
+/** Passes the chunks on. Throws dataDamaged unless they are a whole stream with a record of the announced index. */
+export async function* validatePairs(
+  { prefixBytes, record, what }: StoredPairs,
+  { index, chunks }: InstalledSnapshot,
+  checks: PairChecks,
+): AsyncGenerator<Buffer, void> {
+  const decoder = new PairDecoder(what)
+  const prefix = record.subarray(0, prefixBytes)
+  let foundIndex: number | undefined
+  for await (const chunk of chunks) {
+    for (const pair of decoder.decode(chunk)) {
+      const key = Buffer.concat([prefix, pair.key])
+      if (key.equals(record)) foundIndex = checks.indexOf(pair.value)
+      else checks.validate?.({ key, value: pair.value })
+    }
+    yield chunk
+  }
+  decoder.end()
+  if (foundIndex !== index) throw damaged(what, `has no state of the announced index ${index}`)
 }
 
 /**
@@ -104,30 +135,46 @@ export async function* encodePairs(pages: AsyncIterable<readonly KvPair[]>): Asy
 
 /** `what` the stream holds, for the error. Throws dataDamaged when it does not come to its end. */
 async function* decodePairs(chunks: AsyncIterable<Buffer>, what: string): AsyncGenerator<KvPair, void> {
-  let rest: Buffer = Buffer.alloc(0)
-  let count = 0
-  let ended = false
-  for await (const chunk of chunks) {
-    const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
+  const decoder = new PairDecoder(what)
+  for await (const chunk of chunks) for (const pair of decoder.decode(chunk)) yield pair
+  decoder.end()
+}
+
+class PairDecoder {
+  readonly #what: string
+  #rest: Buffer = Buffer.alloc(0)
+  #count = 0
+  #ended = false
+
+  constructor(what: string) {
+    this.#what = what
+  }
+
+  /** The pairs that end in this chunk. */
+  *decode(chunk: Buffer): Generator<KvPair, void> {
+    const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     let at = 0
     while (bytes.length - at >= HEADER_BYTES) {
-      if (ended) throw damaged(what, 'goes on after its end')
+      if (this.#ended) throw damaged(this.#what, 'goes on after its end')
       const keyEnd = at + HEADER_BYTES + bytes.readUInt32BE(at)
       const end = keyEnd + bytes.readUInt32BE(at + 4)
       if (end > bytes.length) break
       const pair = { key: bytes.subarray(at + HEADER_BYTES, keyEnd), value: bytes.subarray(keyEnd, end) }
       at = end
       if (pair.key.length > 0) {
-        count++
+        this.#count++
         yield pair
       } else {
-        ended = true
-        if (pair.value.length !== 8 || readUint64(pair.value, 0) !== count) throw damaged(what, 'has lost pairs')
+        this.#ended = true
+        if (pair.value.length !== 8 || readUint64(pair.value, 0) !== this.#count) throw damaged(this.#what, 'has lost pairs')
       }
     }
-    rest = bytes.subarray(at)
+    this.#rest = bytes.subarray(at)
   }
-  if (!ended || rest.length > 0) throw damaged(what, 'is cut short')
+
+  end(): void {
+    if (!this.#ended || this.#rest.length > 0) throw damaged(this.#what, 'is cut short')
+  }
 }
 
 const damaged = (what: string, how: string): PlatformError =>

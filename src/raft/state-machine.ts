@@ -17,12 +17,16 @@ export interface StateMachine {
    * CONFLICTING_ENTRY: that entry and those after it have changed nothing, and the replica is quarantined.
    */
   apply(entries: readonly Entry[]): readonly unknown[] | Promise<readonly unknown[]>
+  /** Throws a PlatformError for a forwarded command that `apply` could not decode. The leader calls it before appending; it changes nothing. */
+  validateProposal?(data: Buffer): void
   /** Makes all applied state durable with a synced write; resolves with the index it covers. */
   persist(): Promise<LogIndex>
   /** A consistent copy of the state as of now, for the replica of a node that lacks it. Needed by groups of several voters, as is `install`. */
   snapshot?(to: NodeId): Promise<StateSnapshot>
   /** Whether the replica of that node needs only what is new: it is sent the state rather than many old entries. Never true of a voter. */
   skipsAhead?(node: NodeId): boolean
+  /** Passes on the chunks of an arriving snapshot, and throws a PlatformError if `install` could not decode them. Changes nothing. */
+  validateSnapshot?(snapshot: InstalledSnapshot): AsyncIterable<Buffer>
   /**
    * Replaces the whole state by that of a snapshot. Resolves when it is durable. No other call is under way meanwhile. After a crash in
    * the middle it is called again, before `open`, with the same snapshot: it must not depend on what it finds (R41).

@@ -3,8 +3,10 @@
 //
 //   request := JSON of the parameters; a key as base64
 //   answer  := length u32 | JSON {"value"?, "sizes"} | record batch *          as many as there are sizes, each of its bytes
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isCount, objectOf } from '#base/text/json-shape'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { Range } from '../log/search/last-match.ts'
@@ -52,6 +54,7 @@ export const encodePage = ({ batches, ...rest }: ReadResult): Buffer => encodeBa
 
 export function decodePage(bytes: Buffer): ReadResult {
   const { batches, value } = decodeBatches(bytes)
+  if (!isPage(value)) throw damaged()
   return { ...(value as Omit<ReadResult, 'batches'>), batches }
 }
 
@@ -87,6 +90,8 @@ function parse(bytes: Buffer): unknown {
   if (typeof parsed !== 'object' || parsed === null) throw damaged()
   return parsed
 }
+
+const isPage = objectOf({ from: isCount, next: isCount })
 
 const damaged = (): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, 'what another node says about a read is not to be understood')

@@ -48,7 +48,8 @@ export class Replicas {
   }
 
   leaderOf(log: LogId): NodeId {
-    return must(this.#replicas.get(log), 'only logs with replicas have a leader that is looked for').group.leader
+    // A log may be removed while a remote read of it is retried.
+    return this.#replicas.get(log)?.group.leader ?? 0
   }
 
   /** Resolves when the replicas here have all that was committed at the time of the call; with the logs of which that could not be learnt in time. */

@@ -20,6 +20,7 @@ import { ProducerTable } from './append/producer-table.ts'
 import { SequenceTable } from './append/sequence-table.ts'
 import { WriterTable } from './append/writer-table.ts'
 import { ArchiveTable } from './archived/archive-table.ts'
+import { isArchiveChange } from './archived/series.ts'
 import { RemovedRecords } from './care/removed-records.ts'
 import { Trim } from './care/trim.ts'
 import { CatchUp, type ReadableLog } from './read/catch-up.ts'
@@ -28,7 +29,13 @@ import { KeyReads } from './read/key-reads.ts'
 import type { Unpacker } from './read/unpacker.ts'
 import { EntryChain } from './replica/entry-chain.ts'
 import { type HoldingChange, HoldingTable } from './replica/holding-table.ts'
-import { installLogSnapshot, LOG_SNAPSHOT_FORMAT, type SnapshotContent, takeLogSnapshot } from './replica/log-snapshot.ts'
+import {
+  installLogSnapshot,
+  LOG_SNAPSHOT_FORMAT,
+  type SnapshotContent,
+  takeLogSnapshot,
+  validateLogSnapshot,
+} from './replica/log-snapshot.ts'
 import { Replacement } from './replica/replacement.ts'
 import { fleetingLog, RetainedView } from './retained-view.ts'
 import type { ChunkWriter } from './store/chunk-builder.ts'
@@ -256,6 +263,13 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return room === undefined ? replies : room.then(() => replies)
   }
 
+  /** Only control records are forwarded: a batch gets its positions from the leader. */
+  validateProposal(data: Buffer): void {
+    const control = decodeControl(data)
+    if (control.kind === 'archive' && !isArchiveChange(control.change))
+      throw new PlatformError(ERROR_CODES.dataDamaged, `log ${this.log}: a change of its archives is malformed`)
+  }
+
   async persist(): Promise<number> {
     if (this.replacement.underWay !== undefined) await this.replacement.underWay
     return this.stored === undefined ? this.#appliedIndex : await this.stored.writer.persist()
@@ -277,13 +291,22 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return isBrokerNode(node) || this.holdings.get(node)?.holding === 'newest'
   }
 
-  async install({ index, formatVersion, chunks }: InstalledSnapshot): Promise<void> {
-    const log = must(this.#tables, 'a log in memory has one replica')
+  validateSnapshot(snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
+    this.#requireFormat(snapshot.formatVersion)
+    return validateLogSnapshot(must(this.#tables, 'a log in memory has one replica'), snapshot)
+  }
+
+  #requireFormat(formatVersion: number): void {
     if (formatVersion !== LOG_SNAPSHOT_FORMAT)
       throw new PlatformError(
         ERROR_CODES.dataVersion,
         `log ${this.log}: snapshot of format ${formatVersion}; this version reads ${LOG_SNAPSHOT_FORMAT}`,
       )
+  }
+
+  async install({ index, formatVersion, chunks }: InstalledSnapshot): Promise<void> {
+    const log = must(this.#tables, 'a log in memory has one replica')
+    this.#requireFormat(formatVersion)
     const toldUpTo = this.#end
     await this.replacement.replace(async () => {
       // Nothing old is written after this.

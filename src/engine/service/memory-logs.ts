@@ -13,7 +13,7 @@ export const memoryLogsOf = (table: LogTable): MemoryLogs => ({
   takePassed: (log, batch, done) => {
     batch.markPassed()
     const stripe = table.get(log)
-    if (stripe === undefined) done()
+    if (stripe?.machine.storage !== 'memory') done()
     else stripe.append(batch, done)
   },
   whenCommitted: (done) => {

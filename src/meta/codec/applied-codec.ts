@@ -4,7 +4,8 @@
 //   applied := 2-u8 kind-u8 ordinal-u16 group-count-u16 index-u64 (0-u8 | 1-u8 hash-u32)
 //
 // Version 1 ended after the index. A state that was begun with it has no hash of its changes, and never gets one.
-import { must } from '#base/assert'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
@@ -39,7 +40,8 @@ export function encodeApplied({ kind, ordinal, groupCount }: GroupIdentity, inde
 export function decodeApplied(bytes: Buffer): Applied {
   const version = bytes[0] === VERSION_UNHASHED ? VERSION_UNHASHED : VERSION
   const reader = new FieldReader(bytes, version, 'the applied index of a meta group')
-  const kind = must(KINDS[reader.uint8()], 'the kind of a group is one of those there are')
+  const kind = KINDS[reader.uint8()]
+  if (kind === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, 'the state of a meta group names an unknown kind of group')
   const applied = { kind, ordinal: reader.uint16(), groupCount: reader.uint16(), index: reader.uint64() }
   const hash = version === VERSION && reader.flag() ? reader.uint32() : undefined
   reader.end()

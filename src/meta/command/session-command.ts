@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands on sessions, with their bytes and their replies.
+
 import { assert } from '#base/assert'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { CloseSessionRequest, ForeignSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
 import type { BrokerIdentity, ExpirySeconds, SessionKey, Subscription } from '#contract/record/session'
 import { FieldReader } from '../codec/field/field-reader.ts'
@@ -167,7 +170,7 @@ function decodeOpen(key: SessionKey, reader: FieldReader): OpenCommand {
   const expirySeconds = reader.uint32()
   const nowMs = reader.uint64()
   const owner = readOwner(reader)
-  assert(owner !== undefined, 'a session is opened by somebody')
+  if (owner === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, 'a command opens a session without an owner')
   return { kind: 'open', key, owner, cleanStart, expirySeconds, nowMs, will: reader.optionalBlob(), claim: undefined }
 }
 

@@ -63,6 +63,10 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
     return { ...command, machine, command: machine.decode(command.inner.type, command.inner.body) }
   }
 
+  validate(command: OpenClientSessionCommand | RoutedInner): void {
+    if (command.kind !== 'open') command.machine.validate?.(command.command)
+  }
+
   declareReads(command: OpenClientSessionCommand | RoutedInner, reads: ReadSet): void {
     reads.key(this.#keys.clientSessions)
     if (command.kind === 'open') {

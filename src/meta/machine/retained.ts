@@ -4,7 +4,7 @@
 // A removal leaves a tombstone with its position, since a log's owner writes its retained records again, in order, from a watermark after a
 // crash: without it, a removed value would show up until its removal is written again. It stays for an hour of the proposers' time, which is
 // far longer than that takes. Even without any tombstone the view would end up right: the removal always comes again, too.
-import { assert, assertNever } from '#base/assert'
+import { assertNever } from '#base/assert'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'
 import { decodeHead, encodeHead, type RetainedHead } from '../codec/retained-codec.ts'
@@ -71,7 +71,7 @@ export class RetainedMachine implements Machine<RetainedCommand> {
 
   /** An expired message becomes a tombstone; a tombstone goes. */
   #collect(tenant: string, topic: string, dueMs: number, nowMs: number, view: StateView, size: Size): void {
-    assert(dueMs <= nowMs, 'only what is due is collected')
+    if (dueMs > nowMs) return
     const old = this.#head(tenant, topic, view)
     if (old === undefined || old.dueMs !== dueMs) return
     if (!old.removed) {

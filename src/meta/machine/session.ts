@@ -55,6 +55,10 @@ export class SessionMachine implements Machine<SessionCommand> {
     return decodeSessionCommand(type, body)
   }
 
+  validate(command: SessionCommand): void {
+    if (command.kind === 'open' && command.will !== undefined) decodeWill(command.will)
+  }
+
   declareReads(command: SessionCommand, reads: ReadSet): void {
     const recordKey = this.#keys.session(command.key)
     reads.key(recordKey)

@@ -9,6 +9,8 @@ export interface Machine<C> {
   readonly commandTypes: readonly number[]
   /** Throws dataVersion or dataDamaged, which stops the process (R53). */
   decode(type: number, body: Buffer): C
+  /** For a forwarded command: decodes the nested values that `decode` leaves to a later `apply`. Throws as `decode` does. */
+  validate?(command: C): void
   /** Names all that `apply` may read. May depend on the command only, never on state: how entries fall into batches differs among replicas. */
   declareReads(command: C, reads: ReadSet): void
   /** Gives the reply. Every outcome is a value: an exception stops the process. */

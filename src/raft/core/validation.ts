@@ -12,7 +12,7 @@ import type { Election } from './vote/election.ts'
 /**
  * Why a peer's message was rejected.
  *
- * - 'malformed': its fields contradict each other.
+ * - 'malformed': its fields contradict each other, or it forwards a command that cannot be decoded.
  * - 'secondLeader': the sender claims a term that has another leader.
  * - 'conflictingLeader': the sender leads with a log that contradicts entries committed here.
  * - 'conflictingFollower': the sender has committed entries that this leader lacks.

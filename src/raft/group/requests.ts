@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is asked of one group: proposals, reads and changes of its members. Each is given to the core, handed to the leader or refused, and answered once.
-import type { PlatformError } from '#base/error'
+import { isPlatformError, type PlatformError } from '#base/error'
 import type { ConfChange } from '../core/conf-change.ts'
-import { type Entry, type LogIndex, NODE_NONE } from '../core/message.ts'
+import { type Entry, type LogIndex, NODE_NONE, type NodeId } from '../core/message.ts'
 import { NOT_LEADER, type RaftCore } from '../core/raft-core.ts'
 import { GroupPeers, type Leading } from '../peer/group-peers.ts'
 import { type GroupRefusal, groupRefusal } from '../refusal.ts'
@@ -23,6 +23,7 @@ interface Driving {
 export class GroupRequests implements Leading {
   /** Undefined on a node that has no others. */
   readonly peers: GroupPeers | undefined
+  readonly #machine: StateMachine
   readonly #options: GroupOptions
   readonly #driver: Driving
   readonly #proposals = new PendingProposals()
@@ -32,6 +33,7 @@ export class GroupRequests implements Leading {
 
   constructor(machine: StateMachine, options: GroupOptions, driver: Driving) {
     const { id, link, limits, timing, random } = options
+    this.#machine = machine
     this.#options = options
     this.#driver = driver
     this.#waiting = new WaitingProposals(options.waitingBytesMax)
@@ -98,9 +100,17 @@ export class GroupRequests implements Leading {
   }
 
   /** For a follower that has forwarded a command. */
-  proposeFor(data: Buffer): ReturnType<Leading['proposeFor']> {
+  proposeFor(from: NodeId, data: Buffer): ReturnType<Leading['proposeFor']> {
     const core = this.#driver.core()
     if (core === undefined || this.#isClosed) return { kind: 'refused', reason: 'stopping' }
+    try {
+      this.#machine.validateProposal?.(data)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.#options.onRejected(from, 'malformed')
+      // Older releases cannot decode a new reason. This one tells the proposer that its command was dropped.
+      return { kind: 'refused', reason: 'overLimit' }
+    }
     const outcome = core.propose(data)
     if (outcome.kind === 'refused') return { kind: 'refused', reason: outcome.reason === 'overLimit' ? 'overLimit' : 'notLeader' }
     this.#driver.touch(core)

@@ -41,7 +41,7 @@ export interface PeerLink {
 
 /** What followers may ask of a leader. */
 export interface Leading {
-  proposeFor(data: Buffer): ProposeResponse['outcome']
+  proposeFor(from: NodeId, data: Buffer): ProposeResponse['outcome']
   /** Resolves with the index from which on the asker may serve the read. */
   readableFor(): Promise<LogIndex>
 }
@@ -153,7 +153,7 @@ export class GroupPeers {
     const last = this.#lastProposed.get(from)
     if (last !== undefined && request <= last && request > last - REPEATS_SPAN) return
     this.#lastProposed.set(from, request)
-    this.link.send(from, { kind: 'proposeResponse', group: this.#options.group, request, outcome: leading.proposeFor(data) })
+    this.link.send(from, { kind: 'proposeResponse', group: this.#options.group, request, outcome: leading.proposeFor(from, data) })
   }
 
   unreachable(node: NodeId): void {

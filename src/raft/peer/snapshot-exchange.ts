@@ -98,7 +98,7 @@ export class SnapshotExchange {
     this.#sendNext()
   }
 
-  /** To be called by the transport. Rejects when the snapshot is of no use, or there are too many. */
+  /** To be called by the transport. Rejects when the snapshot is of no use or cannot be decoded, or there are too many. */
   async receive(from: NodeId, headerBytes: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
     const { group: id, offer } = decodeSnapshotHeader(headerBytes, from, this.#nodeId)
     const group = this.#group(id)
@@ -112,7 +112,8 @@ export class SnapshotExchange {
     this.#receiving.add(id)
     try {
       this.#logger.log('info', 'receiving a snapshot', { group: id, from, index: offer.start.index })
-      const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#intake?.whenRoom(id, chunks) ?? chunks)
+      const valid = group.machine.validateSnapshot?.({ index: offer.start.index, formatVersion: offer.formatVersion, chunks }) ?? chunks
+      const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#intake?.whenRoom(id, valid) ?? valid)
       await group.offered(offer)
       // It is gone when it was installed.
       if (await this.#disk.exists(partName(id))) await this.#disk.remove(partName(id))

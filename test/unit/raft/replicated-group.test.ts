@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CONFLICTING_ENTRY } from '#raft'
-import { isPlatformError } from '../../../src/base/error.ts'
+import { CONFLICTING_ENTRY, type InstalledSnapshot } from '#raft'
+import { isPlatformError, PlatformError } from '../../../src/base/error.ts'
 import { ERROR_CODES } from '../../../src/base/error-code.ts'
 import { RecordingMachine } from './fakes.ts'
 import { type Member, Trio } from './trio.ts'
@@ -208,4 +208,37 @@ test('a node that reaches no others waits, says so, and can be stopped', async (
   await trio.until(() => outcome !== undefined)
   assert.ok(isPlatformError(outcome, ERROR_CODES.stopping))
   await alone.host.stop()
+})
+
+test('the leader validates forwarded commands only, and appends none that is malformed', async () => {
+  const { trio, leader, followers } = await startTrio()
+  const validated: string[] = []
+  const validateProposal = (data: Buffer): void => {
+    validated.push(data.toString())
+    if (data.toString() === 'bad') throw new PlatformError(ERROR_CODES.dataDamaged, 'malformed')
+  }
+  Object.assign(leader.machine, { validateProposal })
+  propose(leader, 'local')
+  for (const name of ['bad', 'good']) propose(followers[0], name)
+  await allApplied(trio, 'local', 'good')
+  assert.deepEqual(validated, ['bad', 'good'])
+  assert.deepEqual(told(followers[0]), ['bad failed: proposal-dropped', 'good committed: GOOD'])
+  assert.deepEqual(leader.crashes, [])
+})
+
+test('a snapshot that fails validation is not installed, and the next one is', async () => {
+  const { trio, leader, followers } = await startTrio()
+  const down = trio.kill(followers[0].id)
+  propose(leader, 'a')
+  await allApplied(trio, 'a')
+  await leader.compact()
+  let received = 0
+  async function* validateSnapshot({ chunks }: InstalledSnapshot): AsyncGenerator<Buffer> {
+    yield* chunks
+    if (++received === 1) throw new PlatformError(ERROR_CODES.dataDamaged, 'malformed')
+  }
+  const machine = Object.assign(new RecordingMachine(), { validateSnapshot })
+  const back = trio.add(down.id, { store: down.store.next(), disk: down.disk, machine })
+  await allApplied(trio, 'a')
+  assert.deepEqual([received, machine.events.filter((event) => event.startsWith('installed')).length, back.crashes], [2, 1, []])
 })

@@ -138,27 +138,27 @@ export function decodeControl(bytes: Buffer): ControlRecord {
     expectLength(bytes, count * itemBytes)
     const releases: Release[] = []
     for (let at = HEADER_BYTES; at < bytes.length; at += itemBytes) {
-      const epoch = hasEpochs ? readUint64(bytes, at + 12) : 0
-      releases.push({ publisher: readUint64(bytes, at), sequence: bytes.readUInt32BE(at + 8), epoch })
+      const epoch = hasEpochs ? readNumber(bytes, at + 12) : 0
+      releases.push({ publisher: readNumber(bytes, at), sequence: bytes.readUInt32BE(at + 8), epoch })
     }
     return { kind: 'release', releases }
   }
   if (kind === KIND.forget) {
     expectLength(bytes, count * 8)
     const publishers: number[] = []
-    for (let at = HEADER_BYTES; at < bytes.length; at += 8) publishers.push(readUint64(bytes, at))
+    for (let at = HEADER_BYTES; at < bytes.length; at += 8) publishers.push(readNumber(bytes, at))
     return { kind: 'forget', publishers }
   }
   if (kind === KIND.remove) return { kind: 'remove', topic: bytes.toString('utf8', HEADER_BYTES) }
   if (kind === KIND.archive) return { kind: 'archive', change: parseJson(bytes.subarray(HEADER_BYTES)) }
   if (kind === KIND.mark || kind === KIND.trim) {
     expectLength(bytes, 8)
-    const position = readUint64(bytes, HEADER_BYTES)
+    const position = readNumber(bytes, HEADER_BYTES)
     return kind === KIND.mark ? { kind: 'mark', mark: position } : { kind: 'trim', position }
   }
   if (kind === KIND.written) {
     expectLength(bytes, WRITTEN_BYTES)
-    const value = (at: number): number => readUint64(bytes, HEADER_BYTES + 4 + 8 * at)
+    const value = (at: number): number => readNumber(bytes, HEADER_BYTES + 4 + 8 * at)
     return {
       kind: 'written',
       written: { node: bytes.readUInt32BE(HEADER_BYTES), boot: value(0), number: value(1), base: value(2), end: value(3) },
@@ -168,9 +168,15 @@ export function decodeControl(bytes: Buffer): ControlRecord {
     expectLength(bytes, HOLD_BYTES)
     const holding = HOLDINGS[bytes[HEADER_BYTES + 4] as number]
     if (holding === undefined) throw damaged('a control record about a replica that has what this version does not know')
-    return { kind: 'hold', change: { node: bytes.readUInt32BE(HEADER_BYTES), holding, since: readUint64(bytes, HEADER_BYTES + 5) } }
+    return { kind: 'hold', change: { node: bytes.readUInt32BE(HEADER_BYTES), holding, since: readNumber(bytes, HEADER_BYTES + 5) } }
   }
   throw damaged(`a control record of kind ${kind}`)
+}
+
+function readNumber(bytes: Buffer, at: number): number {
+  const value = readUint64(bytes, at)
+  if (Number.isNaN(value)) throw damaged('a control record with an integer beyond 2^53')
+  return value
 }
 
 function expectLength(bytes: Buffer, items: number): void {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A series: the packs of one log for one archive and one selection of topics, in the order of the log.
+import { arrayOf, isBoolean, isCount, isString, objectOf, optional, type Shape, unionOf } from '#base/text/json-shape'
 import type { Position } from '#contract/client/engine-client'
 import type { Pack } from './pack.ts'
 import { Selection, type SelectionRule } from './selection.ts'
@@ -43,6 +44,18 @@ export type ArchiveChange =
     }
   /** A topic was removed: its records before the position stay in their packs, and are not read any more. */
   | { readonly kind: 'hide'; readonly topic: string; readonly before: Position }
+
+const isPack = objectOf({ to: isCount, bytes: isCount, records: isCount })
+const isRule = objectOf({ filter: isString, isTaken: isBoolean })
+
+/** Checks the fields that applying an ArchiveChange reads. */
+export const isArchiveChange: Shape = unionOf<ArchiveChange['kind']>('kind', {
+  open: { series: isCount, definition: objectOf({ archive: isString, rules: arrayOf(isRule), from: isCount }) },
+  close: { series: isCount },
+  extend: { series: isCount, from: isCount, to: isCount, pack: optional(isPack) },
+  drop: { series: isCount, revision: isCount, start: isCount, packs: arrayOf(isPack) },
+  hide: { topic: isString, before: isCount },
+})
 
 export class Series {
   readonly id: number

@@ -8,11 +8,23 @@
 import { must } from '#base/assert'
 import { prefixEnd } from '#base/binary/bytes'
 import { pagesOf } from '#base/collection/kv-pages'
-import type { Kv, KvIterator, KvPair } from '#base/port/kv'
+import type { Kv, KvIterator, KvPair, KvRange } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import { encodePairs, installPairs, type StateSnapshot } from '#raft'
-import { ArchiveKeys } from '../archived/archive-keys.ts'
-import { decodeState, encodeState, keysOfLog, LOG_PREFIX_BYTES, positionOfKey, type StoredState } from '../store/key-layout.ts'
+import { encodePairs, type InstalledSnapshot, installPairs, type StateSnapshot, type StoredPairs, validatePairs } from '#raft'
+import { decodeProducer } from '../append/producer-table.ts'
+import { ArchiveKeys, parseJson } from '../archived/archive-keys.ts'
+import {
+  decodeHolding,
+  decodeState,
+  decodeTopic,
+  decodeWriter,
+  encodeState,
+  keysOfLog,
+  LOG_PREFIX_BYTES,
+  positionOfKey,
+  publisherOf,
+  type StoredState,
+} from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 
 /** Of the pairs. Another one may be written only when all members of the cluster know it (R55). */
@@ -75,9 +87,34 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotC
 }
 
 /** Replaces all that the store has of the log. Throws dataDamaged, after which it has nothing of it. */
-export async function installLogSnapshot(kv: Kv, { log, keys }: StoredLog, chunks: AsyncIterable<Buffer>): Promise<void> {
-  await installPairs(kv, { range: keysOfLog(log), prefixBytes: LOG_PREFIX_BYTES, record: keys.state, what: `log ${log}` }, chunks)
+export async function installLogSnapshot(kv: Kv, log: StoredLog, chunks: AsyncIterable<Buffer>): Promise<void> {
+  await installPairs(kv, pairsOf(log), chunks)
 }
+
+/** Passes the chunks on, and decodes the state and the tables that `StoredLog.load` is going to read. Throws dataDamaged or dataVersion. */
+export function validateLogSnapshot(log: StoredLog, snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
+  const { keys } = log
+  const decoders: readonly (readonly [KvRange, (key: Buffer, value: Buffer) => unknown])[] = [
+    [keys.topics, (_key, value) => decodeTopic(value)],
+    [keys.writers, decodeWriter],
+    [keys.producers, (key, value) => decodeProducer(publisherOf(key), value)],
+    [keys.holdings, decodeHolding],
+    [new ArchiveKeys(log.log).table, (_key, value) => parseJson(value)],
+  ]
+  return validatePairs(pairsOf(log), snapshot, {
+    indexOf: (record) => decodeState(record).appliedIndex,
+    validate: ({ key, value }) => {
+      for (const [{ gte, lt }, decode] of decoders) if (key.compare(gte) >= 0 && key.compare(lt) < 0) decode(key, value)
+    },
+  })
+}
+
+const pairsOf = ({ log, keys }: StoredLog): StoredPairs => ({
+  range: keysOfLog(log),
+  prefixBytes: LOG_PREFIX_BYTES,
+  record: keys.state,
+  what: `log ${log}`,
+})
 
 async function* barePages(
   state: KvPair,

@@ -5,7 +5,7 @@ import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv } from '#base/port/kv'
-import type { Entry, InstalledSnapshot, StateMachine, StateSnapshot } from '#raft'
+import { type Entry, type InstalledSnapshot, type StateMachine, type StateSnapshot, validatePairs } from '#raft'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import { type Applied, decodeApplied, encodeApplied, type GroupIdentity } from '../../codec/applied-codec.ts'
 import type { GroupKeys } from '../../codec/key.ts'
@@ -13,7 +13,7 @@ import { decodeEntry } from '../../command/command.ts'
 import type { Machine } from '../state-machine.ts'
 import { ChangeChain } from './change-chain.ts'
 import { DeclaredReads, Overlay } from './overlay.ts'
-import { installState, SNAPSHOT_FORMAT, takeSnapshot } from './snapshot.ts'
+import { installState, pairsOf, SNAPSHOT_FORMAT, takeSnapshot } from './snapshot.ts'
 
 /** About how much is read, applied and written at once: bounds what is in memory for it, and how long the loop is held (D13). */
 const BATCH_COMMANDS = 256
@@ -72,6 +72,11 @@ export class MuxStateMachine implements StateMachine {
     return replies
   }
 
+  validateProposal(data: Buffer): void {
+    const { commands = [] } = this.#parse({ index: this.#applied + 1, kind: 'normal', data })
+    for (const { machine, command } of commands) machine.validate?.(command)
+  }
+
   /** A synced write makes all before it durable. It has a key of its own: the applied index is written by `apply` alone, which may be under way. */
   async persist(): Promise<number> {
     const covered = this.#applied
@@ -81,6 +86,16 @@ export class MuxStateMachine implements StateMachine {
 
   snapshot(): Promise<StateSnapshot> {
     return takeSnapshot(this.#kv, this.#keys)
+  }
+
+  validateSnapshot(snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
+    if (snapshot.formatVersion !== SNAPSHOT_FORMAT) throw this.#unknownFormat(snapshot.formatVersion)
+    const indexOf = (record: Buffer): number => {
+      const found = decodeApplied(record)
+      this.#checkIdentity(found)
+      return found.index
+    }
+    return validatePairs(pairsOf(this.#keys), snapshot, { indexOf })
   }
 
   async install({ index, formatVersion, chunks }: InstalledSnapshot): Promise<void> {
@@ -167,7 +182,7 @@ export class MuxStateMachine implements StateMachine {
     return batch
   }
 
-  #parse(entry: Entry): Parsed {
+  #parse(entry: Omit<Entry, 'term'>): Parsed {
     if (entry.kind !== 'normal') return { index: entry.index, commands: undefined }
     const commands = decodeEntry(entry.data).map(({ type, body }) => {
       const machine = this.#machines.get(type)

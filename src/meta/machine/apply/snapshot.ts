@@ -2,7 +2,7 @@
 // The state of a group as a stream of pairs, and back. A consistent view of the store is read while applying goes on (R39).
 // Keys are without what all keys of the group begin with. The first pair is the applied record.
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
-import { encodePairs, installPairs, type StateSnapshot } from '#raft'
+import { encodePairs, installPairs, type StateSnapshot, type StoredPairs } from '#raft'
 import { decodeApplied } from '../../codec/applied-codec.ts'
 import { GROUP_PREFIX_BYTES, type GroupKeys } from '../../codec/key.ts'
 
@@ -32,4 +32,11 @@ async function* pagesOf(first: readonly KvPair[], iterator: KvIterator, barrier:
 
 /** Replaces all that the group has in the store, and gives the applied record. Throws dataDamaged, after which the store holds no state. */
 export const installState = (kv: Kv, keys: GroupKeys, chunks: AsyncIterable<Buffer>): Promise<Buffer> =>
-  installPairs(kv, { range: keys.all(), prefixBytes: GROUP_PREFIX_BYTES, record: keys.applied, what: 'a meta group' }, chunks)
+  installPairs(kv, pairsOf(keys), chunks)
+
+export const pairsOf = (keys: GroupKeys): StoredPairs => ({
+  range: keys.all(),
+  prefixBytes: GROUP_PREFIX_BYTES,
+  record: keys.applied,
+  what: 'a meta group',
+})

@@ -1,15 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Impossible input from another node is an error of its stream or call, or a refused entry, and never an assertion.
+
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import { it } from 'node:test'
 import { asOneBuffer } from '#base/binary/gathered'
 import { ERROR_CODES } from '#base/error-code'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { CONFLICTING_ENTRY, type Entry } from '#raft'
+import { CONFLICTING_ENTRY, type Entry, encodePairs } from '#raft'
 import { decodeAnswers, decodeRequest, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
 import { decodeFences } from '../../../../src/engine/cluster/fences.ts'
-import { decodeBatches, decodeKeyRequest } from '../../../../src/engine/cluster/read-wire.ts'
+import { decodeBatches, decodeKeyRequest, decodePage, encodeBatches } from '../../../../src/engine/cluster/read-wire.ts'
+import { encodeArchiveChange, encodeForget } from '../../../../src/engine/log/append/control-record.ts'
+import { LOG_PREFIX_BYTES } from '../../../../src/engine/log/store/key-layout.ts'
+import { LogTable } from '../../../../src/engine/service/log-table.ts'
+import { memoryLogsOf } from '../../../../src/engine/service/memory-logs.ts'
 import { loneStripe } from '../log/lone-stripe.ts'
 
 const DAMAGED = { code: ERROR_CODES.dataDamaged }
@@ -33,6 +40,7 @@ it('numbers beyond the safe integers are refused when they are decoded', () => {
 
 it('JSON of the wrong shape is refused', () => {
   assert.throws(() => decodeKeyRequest(Buffer.from('null')), DAMAGED)
+  assert.throws(() => decodePage(encodeBatches([], { from: 0 })), DAMAGED)
   for (const head of ['null', '{}', '{"sizes":["1"]}'])
     assert.throws(() => decodeBatches(Buffer.concat([Buffer.of(0, 0, 0, head.length), Buffer.from(head)])), DAMAGED)
 })
@@ -43,4 +51,33 @@ it('a batch of another history is not applied, nor is anything after it', async 
   const entries = [0, 5, 1].map((position, at): Entry => ({ index: at + 1, term: 1, kind: 'normal', data: batchAt(position).bytes }))
   assert.deepEqual(await machine.apply(entries), [undefined, CONFLICTING_ENTRY])
   assert.deepEqual([machine.end, await machine.persist()], [1, 1])
+})
+
+it('only well-formed control records may be forwarded', () => {
+  const { machine } = loneStripe({ storage: 'rocksdb' })
+  machine.validateProposal(encodeForget([7]))
+  machine.validateProposal(encodeArchiveChange({ kind: 'hide', topic: 'a', before: 3 }))
+  const changes = [null, { kind: 'open', series: 0 }, { kind: 'later' }].map((change) => encodeArchiveChange(change as never))
+  for (const data of [Buffer.alloc(0), batchAt(0).bytes, encodeForget([7]).fill(0xff, 10), ...changes])
+    assert.throws(() => machine.validateProposal(data), DAMAGED)
+})
+
+it('an arriving snapshot of a log is refused when its index is wrong or a table is corrupt', async () => {
+  const { machine } = loneStripe({ storage: 'rocksdb' })
+  await machine.open()
+  await machine.apply([{ index: 1, term: 1, kind: 'normal', data: batchAt(0).bytes }])
+  const snapshot = await machine.snapshot(2)
+  const bytes = await buffer(machine.validateSnapshot(snapshot))
+  await snapshot.close()
+  await assert.rejects(buffer(machine.validateSnapshot({ ...snapshot, index: 2, chunks: Readable.from([bytes]) })), /announced index 2/)
+  const corrupt = { key: machine.archive.keys.head.subarray(LOG_PREFIX_BYTES), value: Buffer.from('{') }
+  await assert.rejects(buffer(machine.validateSnapshot({ ...snapshot, chunks: encodePairs(Readable.from([[corrupt]])) })), /archives/)
+})
+
+it('a passed batch that names a stored log is dropped', ({ mock }) => {
+  const stripe = loneStripe({ storage: 'rocksdb' })
+  const append = mock.method(stripe, 'append')
+  const done = mock.fn()
+  memoryLogsOf(new LogTable(1, () => stripe)).takePassed(0, batchAt(0), done)
+  assert.deepEqual([append.mock.callCount(), done.mock.callCount()], [0, 1])
 })

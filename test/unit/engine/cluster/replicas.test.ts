@@ -48,3 +48,9 @@ describe('replicas that catch up', () => {
     assert.deepEqual(await caughtUp, [4])
   })
 })
+
+it('a removed log has no leader', () => {
+  const { replicas } = openReplicas()
+  replicas.remove(4)
+  assert.equal(replicas.leaderOf(4), 0)
+})

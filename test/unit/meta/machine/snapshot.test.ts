@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Snapshots of a meta group: bit by bit the state they were taken of, whatever the receiver had before (R38-R43).
+
 import assert from 'node:assert/strict'
+import { buffer } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv } from '#base/port/kv'
@@ -221,4 +223,15 @@ describe('R51: the hash of the state', () => {
     assert.equal(machine.stateHash?.(64 * 6), undefined)
     assert.notEqual(machine.stateHash?.(64 * 7), undefined)
   })
+})
+
+it('an arriving snapshot is refused when it is truncated, or of another index, format or group', async () => {
+  const taken = await take((await createState()).machine)
+  const receive = async (changed: Partial<Taken>, receiver = machineOn(new MemoryKv())): Promise<Buffer> =>
+    buffer(receiver.validateSnapshot?.(installed({ ...taken, ...changed })) ?? assert.fail())
+  assert.deepEqual(await receive({}), Buffer.concat(taken.parts))
+  await assert.rejects(receive({ parts: taken.parts.slice(0, -1) }), { code: ERROR_CODES.dataDamaged })
+  await assert.rejects(receive({ index: 4 }), { code: ERROR_CODES.dataDamaged })
+  await assert.rejects(receive({ formatVersion: 2 }), { code: ERROR_CODES.dataVersion })
+  await assert.rejects(receive({}, createMetaMachine('data', 7, 0, 2, new MemoryKv())), { code: ERROR_CODES.configInvalid })
 })
