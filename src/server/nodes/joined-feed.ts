@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What happens at several nodes, in one feed: that of this node, and a stream from each of the others.
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock, Timer } from '#base/port/clock'
+import { parseJson } from '#base/text/json'
 import type { Feed } from '#contract/client/cluster/every-node'
 import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 
@@ -115,7 +117,9 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
         source.isSilent = false
         this.#hasBegun(node)
         // The first message is empty: it says that the other node tells from now on.
-        if (message.length > 0) this.#joined.push(JSON.parse(message.toString()) as T)
+        if (message.length === 0) return
+        const value = parseJson(message)
+        this.#joined.push(value === undefined ? this.#feed.lost(1) : (value as T))
       },
       onEnd: (error) => this.#ended(node, source, error),
     })

@@ -37,4 +37,9 @@ export function decodeQuestion(bytes: Buffer): Question {
 
 export const encodeAnswer = (answer: Answer): Buffer => Buffer.from(JSON.stringify(answer))
 
-export const decodeAnswer = (bytes: Buffer): Answer => parseJsonObject(bytes) ?? {}
+/** Throws outcomeUnknown, so that the node counts as missing. */
+export function decodeAnswer(bytes: Buffer): Answer {
+  const answer = parseJsonObject(bytes)
+  if (answer === undefined) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'its reply is not a JSON object')
+  return answer
+}

@@ -8,8 +8,8 @@ import type { HeldRecord, SessionEpoch } from '../held-record.ts'
 import type { Desk, MemberSeat } from './desk.ts'
 import {
   type DeskAnswer,
+  decodeAnswer,
   decodeGiven,
-  decodeJson,
   encodeFinished,
   encodeJson,
   heard,
@@ -119,7 +119,7 @@ export class DeskLine implements DuplexListener {
   onMessage(frame: Buffer): void {
     this.hasAnswered = true
     if (isJson(frame)) {
-      this.#hear(decodeJson<DeskAnswer>(frame))
+      this.#hear(decodeAnswer(frame))
       return
     }
     const { log, batch, seatOf } = decodeGiven(frame)

@@ -12,7 +12,17 @@ import type { BrokerIdentity } from '#contract/record/session'
 import type { HeldRecord, Holdings, LastingRecord, SessionEpoch } from '../held-record.ts'
 import { readStoredShares, type StoredMember } from '../share-start.ts'
 import { HeldTable } from './held-table.ts'
-import { heard, heardLasting, SHARE_METHOD, SHARE_SERVICE, type ToldHoldings, tell, tellLasting } from './share-wire.ts'
+import {
+  decodeHoldings,
+  heard,
+  heardLasting,
+  SHARE_METHOD,
+  SHARE_SERVICE,
+  type ToldHoldings,
+  type ToldNode,
+  tell,
+  tellLasting,
+} from './share-wire.ts'
 
 /** Groups that are taken over within this time are asked about together. */
 const GATHER_MS = 20
@@ -47,12 +57,6 @@ interface Question {
   /** What this node has, by name of the group. */
   readonly here: Map<string, HandedOver>
   readonly answer: Promise<ReadonlyMap<string, LeftBehind>>
-}
-
-interface ToldNode {
-  readonly boot: number
-  /** By name of the group. */
-  readonly groups: Readonly<Record<string, ToldHoldings>>
 }
 
 type LeftBehindMeta = Pick<MetaClient, 'sessions' | 'sharedMembers' | 'saveCursors'>
@@ -146,7 +150,7 @@ export class LeftBehinds {
         Buffer.from(JSON.stringify(names)),
         CALL_MS,
       )
-      const { boot, groups } = JSON.parse(answer.toString()) as ToldNode
+      const { boot, groups } = decodeHoldings(answer)
       const life = { node, bootEpoch: boot }
       if (this.#standing.isFenced(life)) return undefined
       return new Map(

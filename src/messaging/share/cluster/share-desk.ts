@@ -12,7 +12,7 @@ import type { ShareGroups } from '../share-groups.ts'
 import { GivenRecords } from './given-records.ts'
 import { GuestGroup, type GuestOutlet } from './guest-group.ts'
 import type { NodeHoldings } from './left-behind.ts'
-import { type DeskAnswer, decodeFinished, decodeJson, encodeJson, heard, isJson, type MemberCall, tell } from './share-wire.ts'
+import { type DeskAnswer, decodeCall, decodeFinished, encodeJson, heard, isJson, type MemberCall, tell } from './share-wire.ts'
 
 export interface DeskServices {
   readonly shares: ShareGroups
@@ -148,7 +148,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
 
   onMessage(frame: Buffer): void {
     if (isJson(frame)) {
-      this.#hear(decodeJson<MemberCall>(frame))
+      this.#hear(decodeCall(frame))
       return
     }
     const resumed = new Set<GuestGroup>()

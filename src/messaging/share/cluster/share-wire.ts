@@ -7,9 +7,12 @@
 //         | kind u8 (3 given) | log u32 | count u32 | (seat u32) * | record batch     a seat for each record
 //
 // Groups and seats have numbers that the one who opened the stream has given them. All integers are big-endian.
+
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isJsonObject, parseJson } from '#base/text/json'
+import { arrayOf, isBoolean, isCount, isString, objectOf, optional, type Shape, tupleOf, unionOf } from '#base/text/json-shape'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { HeldRecord, LastingRecord, SessionEpoch } from '../held-record.ts'
@@ -99,6 +102,44 @@ export interface ToldHoldings {
   readonly lasting?: readonly ToldLasting[]
 }
 
+/** The answer to the call `holdings`. */
+export interface ToldNode {
+  readonly boot: number
+  readonly groups: Readonly<Record<string, ToldHoldings>>
+}
+
+const isRecords = arrayOf(tupleOf(isCount, isCount, isCount))
+const MEMBER = { group: isCount, uid: isCount, epoch: optional(isCount) }
+
+const isCall = unionOf<MemberCall['call']>('call', {
+  hello: { boot: isCount },
+  join: { id: isCount, group: isCount, name: isString },
+  settled: { group: isCount },
+  part: { group: isCount },
+  seat: { ...MEMBER, seat: isCount, clientId: isString, persistent: isBoolean, qos: isCount, window: isCount, held: isRecords },
+  vacate: { group: isCount, seat: isCount, held: isRecords },
+  seatAway: { ...MEMBER, qos: isCount },
+  leave: MEMBER,
+  giveUp: { group: isCount, records: isRecords },
+  hold: { ...MEMBER, records: isRecords },
+  left: { ...MEMBER, clientId: isString },
+  recall: { ...MEMBER, id: isCount },
+  save: { id: isCount, group: isCount },
+})
+
+const isAnswer = objectOf({ id: isCount, lost: optional(isCount), record: optional(isCount), records: optional(isRecords) })
+
+const isHoldings = objectOf({
+  uids: arrayOf(isCount),
+  epochs: optional(arrayOf(tupleOf(isCount, isCount))),
+  held: isRecords,
+  done: isRecords,
+  unsaved: optional(arrayOf(objectOf({ uid: isCount, epoch: isCount }))),
+  lasting: optional(isRecords),
+})
+
+const isNode = objectOf({ boot: isCount, groups: (groups) => isJsonObject(groups) && Object.values(groups).every(isHoldings) })
+
 export const tell = ({ log, position, qos }: HeldRecord): ToldRecord => [log, position, qos]
 export const heard = ([log, position, qos]: ToldRecord): HeldRecord => ({ log, position, qos })
 export const tellLasting = ({ uid, log, position }: LastingRecord): ToldLasting => [uid, log, position]
@@ -112,13 +153,15 @@ export function encodeJson(message: MemberCall | DeskAnswer): Buffer {
   return frame
 }
 
-/** Throws dataDamaged. Both sides are nodes of one cluster: what is well-formed is believed. */
-export function decodeJson<Message extends MemberCall | DeskAnswer>(frame: Buffer): Message {
-  try {
-    return JSON.parse(frame.toString('utf8', 1)) as Message
-  } catch (cause) {
-    throw new PlatformError(ERROR_CODES.dataDamaged, 'a message about shared groups is no JSON', { cause })
-  }
+export const decodeCall = (frame: Buffer): MemberCall => decodeJson(frame.subarray(1), isCall)
+export const decodeAnswer = (frame: Buffer): DeskAnswer => decodeJson(frame.subarray(1), isAnswer)
+export const decodeHoldings = (answer: Buffer): ToldNode => decodeJson(answer, isNode)
+
+/** Throws dataDamaged, which ends the stream or fails the call. */
+function decodeJson<Message>(bytes: Buffer, shape: Shape): Message {
+  const message = parseJson(bytes)
+  if (!shape(message)) throw damaged()
+  return message as Message
 }
 
 export const isJson = (frame: Buffer): boolean => frame[0] === KIND.json
@@ -164,4 +207,4 @@ export function decodeGiven(frame: Buffer): Given {
   return { log: frame.readUInt32BE(1), batch, seatOf: (record) => frame.readUInt32BE(GIVEN_HEADER_BYTES + 4 * record) }
 }
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a message about shared groups is not whole')
+const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a message about shared subscriptions is malformed')

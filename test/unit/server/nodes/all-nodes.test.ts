@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is asked of all nodes: who answers, who is named as missing, and what is told of things as they happen.
+
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LiveFeed } from '#base/pace/live-feed'
+import { AllNodes } from '#server'
 import { HandClock } from '../../hand-clock.ts'
 import { NodeHub } from './node-hub.ts'
 
@@ -113,4 +115,22 @@ it('gives the feed once the other nodes tell too, so that nothing is missed from
   assert.equal(second.isGiven, false)
   clock.pass(1_000)
   await (await second.feed)?.return?.()
+})
+
+it('a reply that is not JSON counts as a missing node, or as a lost value of a feed', async () => {
+  const garbage = Buffer.from('{')
+  const nodes = new AllNodes(1, new HandClock(), {
+    server: { register: () => undefined },
+    others: () => [2],
+    client: {
+      unary: async () => garbage,
+      serverStream: (_to, _call, _request, handler) => {
+        handler.onMessage(garbage)
+        return { pause: () => undefined, resume: () => undefined, cancel: () => undefined }
+      },
+    },
+  })
+  assert.deepEqual(await nodes.share('clients', greeter('one')).all('greet', ['you', 1], { node: 2 }), { answers: [], missing: [2] })
+  const follow = nodes.shareFeed('events', { open: () => assert.fail(), lost: (count) => `${count} lost`, silent: String })
+  assert.equal((await (await follow(undefined, 2)).next()).value, '1 lost')
 })
