@@ -2,10 +2,10 @@
 // Disks that are full, that fail a sync, or lose what was not synced. A node waits for room (R49); a failed sync ends the process at once, which says why (R48). Nothing is acknowledged that is
 // not stored, and all that was is there.
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fetchText } from '../process-figures.ts'
 import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
@@ -51,44 +51,17 @@ for (const { storage, model } of [
     const disk = SmallDisk.mount(context, DISK_MIB)
     if (disk === undefined) return context.skip('mounting a file system takes root')
     const options = { directory: join(disk.directory, 'data'), settings, context }
-    let server = await ServerProcess.start(options)
+    const server = await ServerProcess.start(options)
     await subscribeAndLeave(server.port, 'reader', 1)
     const publishers = await connected(server, 1_000)
-    // RocksDB does not go on after a write that found no room. A disk that somebody fills within moments may meet it so: the node ends, and goes on at its next start.
-    let ends = 0
-    const startAgain = async (): Promise<void> => {
-      ends++
-      const code = await server.exited
-      // A store that does not close in time is not waited for.
-      assert.ok([1, 'SIGKILL'].includes(code), `the node ended with ${code}`)
-      assert.match(lastLine(server), /the disk is full/)
-      disk.clear()
-      server = await ServerProcess.start(options)
-      for (const publisher of publishers) await publisher.connect(server.port)
-    }
-    const startAgainAfter = async (error: unknown): Promise<void> => {
-      if ((await Promise.race([server.exited, sleep(10_000)])) === undefined) throw error
-      await startAgain()
-    }
-    const untilServed = async (): Promise<void> => {
-      const served = untilMore(publishers, 500).then(() => true)
-      if ((await Promise.race([served, server.exited])) === true) return
-      await startAgain()
-      await untilMore(publishers, 500)
-    }
     for (let round = 1; round <= 2; round++) {
-      await untilServed()
-      try {
-        await holdOut(server, disk)
-        disk.clear()
-      } catch (error) {
-        await startAgainAfter(error)
-      }
+      await whileAlive(server, untilMore(publishers, 500))
+      await holdOut(server, disk)
+      disk.clear()
     }
-    await untilServed()
-    // Messages are acknowledged before RocksDB has them, so its failure may show only now: a subscription is answered after it was written there.
-    await subscribeAndLeave(server.port, 'witness', 1, 'nothing').catch(startAgainAfter)
-    assert.ok(ends <= 2, 'it ends once at most for each time that the disk is full')
+    await whileAlive(server, untilMore(publishers, 500))
+    // Messages are acknowledged before RocksDB has them, but a subscription is answered only after it was written there.
+    await whileAlive(server, subscribeAndLeave(server.port, 'witness', 1, 'nothing'))
     context.diagnostic(`${countAcknowledged(publishers)} acknowledged`)
     for (const publisher of publishers) publisher.destroy()
     await assertNothingLost(server, publishers)
@@ -147,6 +120,44 @@ test('R49 on a full disk clients that connect are refused with a reason, who is 
   }
   assert.equal(await server.stop(), 0)
 })
+
+test('R49 retained messages fill the disk: their publisher is blocked, a consumer goes on, and publishing resumes when there is space', {
+  timeout: 240_000,
+}, async (context) => {
+  const disk = SmallDisk.mount(context, DISK_MIB)
+  if (disk === undefined) return context.skip('mounting a file system takes root')
+  const server = await ServerProcess.start({ directory: join(disk.directory, 'data'), context })
+  const { client: publisher } = await RawClient.connect(server.port, 'camera', { keepalive: 0 })
+  const { client: consumer } = await RawClient.connect(server.port, 'viewer', { keepalive: 0 })
+  // Incompressible, and more than the disk holds. Retention never removes retained messages.
+  const payload = createHash('shake256', { outputLength: 256 * 1024 })
+    .update('seed')
+    .digest()
+  const count = DISK_MIB * 4 + 40
+  const publishAll = async (): Promise<void> => {
+    for (let messageId = 1; messageId <= count; messageId++) {
+      publisher.send({ cmd: 'publish', topic: `photo/${messageId}`, payload, qos: 1, dup: false, retain: true, messageId })
+      await publisher.next('puback')
+    }
+  }
+  const assertRetained = async (messageId: number): Promise<void> => {
+    consumer.send({ cmd: 'subscribe', messageId, subscriptions: [{ topic: `photo/${messageId}`, qos: 0 }] })
+    await consumer.next('suback')
+    assert.deepEqual((await consumer.next('publish')).payload, payload)
+  }
+  const publishing = publishAll()
+  await untilReadyTells(server, /publishers wait/)
+  await whileAlive(server, assertRetained(1))
+  disk.resize(8 * DISK_MIB)
+  await whileAlive(server, publishing)
+  for (let messageId = 2; messageId <= count; messageId++) await assertRetained(messageId)
+  assert.equal(await server.stop(), 0)
+})
+
+async function whileAlive(server: ServerProcess, work: Promise<unknown>): Promise<void> {
+  const code = await Promise.race([work.then(() => undefined), server.exited])
+  assert.equal(code, undefined, `the node ended: ${lastLine(server)}`)
+}
 
 /** Somebody else fills the disk, and the node lives on and says so. */
 async function holdOut(server: ServerProcess, disk: SmallDisk): Promise<void> {
