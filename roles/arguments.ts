@@ -31,6 +31,7 @@ const PASSWORD_FORMS = ['scrypt', 'scram-sha-256', 'scram-sha-512'] as const
 export type Command =
   /** `isCheck`: the backup is only read. */
   | ({ readonly kind: 'restore'; readonly backup: string; readonly isCheck: boolean } & ConfigOptions)
+  | ({ readonly kind: 'recover' } & ConfigOptions)
   | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOrder)
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
   | { readonly kind: 'version' | 'help' }
@@ -47,6 +48,8 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
        robustmq restore BACKUP [[--config] FILE] [--set section.key=value]...
                                         makes the empty data_path that of a node with all that a backup of "robustmq ctl backup" holds;
                                         with --check it only reads the backup and says what is in it
+       robustmq recover [[--config] FILE] [--set section.key=value]...
+                                        rebuilds a cluster that has lost its quorum for good from this node, running or stopped
        robustmq ctl NOUN VERB           shows and steers a node that runs: clients, sessions, messages, cluster, …; robustmq ctl --help says how
        robustmq pub -t TOPIC -m TEXT    publishes a message; robustmq pub --help
        robustmq sub -t FILTER           writes messages as they come; robustmq sub --help
@@ -69,6 +72,7 @@ export function parseArguments(words: readonly string[]): Command {
   if (words[0] === 'ctl') return ctl(words.slice(1))
   if (words[0] === 'pub' || words[0] === 'sub' || words[0] === 'bench') return { kind: 'message', verb: words[0], words: words.slice(1) }
   if (words[0] === 'restore') return restore(words.slice(1))
+  if (words[0] === 'recover') return recover(words.slice(1))
   if (words[0] === WORKER_OPTION) return { kind: 'worker' }
   let kind: 'run' | 'check' | 'print-config' = 'run'
   let file: string | undefined
@@ -125,6 +129,12 @@ function restore([backup, ...options]: readonly string[]): Command {
   if (rest.kind !== 'run' && rest.kind !== 'check')
     return rest.kind === 'misused' || rest.kind === 'help' ? rest : misused('restore takes only a configuration, and --check')
   return { kind: 'restore', backup, isCheck: rest.kind === 'check', file: rest.file, settings: rest.settings }
+}
+
+function recover(options: readonly string[]): Command {
+  const rest = parseArguments(options)
+  if (rest.kind === 'run') return { kind: 'recover', file: rest.file, settings: rest.settings }
+  return rest.kind === 'misused' || rest.kind === 'help' ? rest : misused('recover takes only the configuration of the surviving node')
 }
 
 /** `words` are those after the option. What is no form may be a password: it is not repeated. */

@@ -87,6 +87,7 @@ async function main(command: Command): Promise<void> {
       say('--worker is for processes that a node starts itself: set broker.workers')
       return process.exit(EXIT.usage)
     }
+    case 'recover':
     case 'restore':
     case 'archive-restore':
       return process.exit(await finished(restore(command)))
@@ -102,7 +103,11 @@ async function main(command: Command): Promise<void> {
 }
 
 /** Resolves with what is to be said. */
-async function restore(command: Extract<Command, { readonly kind: 'restore' | 'archive-restore' }>): Promise<string> {
+async function restore(command: Extract<Command, { readonly kind: 'recover' | 'restore' | 'archive-restore' }>): Promise<string> {
+  if (command.kind === 'recover') {
+    const { recoverNode } = await import('./command/recover/recovery.ts')
+    return await recoverNode(load(command), crash)
+  }
   if (command.kind === 'archive-restore') {
     const { restoreFromArchives } = await import('./command/archive-restore.ts')
     return await restoreFromArchives(command, load(command), process.env, crash)

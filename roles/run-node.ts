@@ -9,6 +9,7 @@ import { fitToDisk } from '#base/disk-limits'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { PatientDisk } from '#raft'
 import { compileEarly, descriptorLimit, NodeFileReader, openDescriptors, programFiles, takeMemoryVariables } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { withAssignedId } from './cluster/assigned-id.ts'
@@ -18,6 +19,7 @@ import { checkDisk } from './cluster/disk-check.ts'
 import { joinAsEngine } from './cluster/engine-node.ts'
 import { takeSecret } from './cluster/join-token.ts'
 import { withNumbers } from './cluster/shared-numbers.ts'
+import { yieldToRecovery } from './command/recover/node-side.ts'
 import { composeNode } from './compose/node.ts'
 import type { ConfigReading } from './configuration/configuration.ts'
 import { type ReadAgain, Reloader } from './configuration/reloader.ts'
@@ -82,6 +84,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
   const hasOwnId = roles.includes('meta') || given.settings.get('node_id')?.source.kind !== 'default'
   early.logger.log('info', 'starting', { version, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
   try {
+    await yieldToRecovery({ ...early, crash }, given)
     const files = new NodeFileReader()
     const identified = await withAssignedId(files, given)
     await takeSecret({ ...early, files }, identified.config)
@@ -100,10 +103,11 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     crashPath.closes(ports.kv)
     early.logger.log('info', 'opened the data', { disk: ports.identity.diskId })
     declareInfo(ports, config, version)
-    const target = new RuntimeTarget(ports.disk, reloader, read)
+    const disk = new PatientDisk(ports.disk, ports.clock, async () => {})
+    const target = new RuntimeTarget(disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     const view = { ...viewOf(node, early, { running: () => reloader.running, target }, metrics), console: await openConsole(ports) }
-    const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc(ports, config, isStandalone)
+    const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
     const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
     const { sizeBytes } = await ports.disk.space()
     const parts = composeNode(ports, fitToDisk(config, sizeBytes), view, cluster)

@@ -11,10 +11,10 @@ import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
 import { type Lineage, PEER_FILE, PeerFile } from '#server'
 import { IDENTITY_FILE } from './identity.ts'
 
-const REFUSAL_FILE = 'refused'
+export const REFUSAL_FILE = 'refused'
 const WAL = 'wal'
 /** All that belongs to one replica. Secrets, exports and files of the operator stay where they are. */
-const REPLICA_ENTRIES = [WAL, 'kv', 'segments', 'logs', 'snapshot', 'archive-cache', 'lost-log', 'roles', IDENTITY_FILE, PEER_FILE]
+export const REPLICA_ENTRIES = [WAL, 'kv', 'segments', 'logs', 'snapshot', 'archive-cache', 'lost-log', 'roles', IDENTITY_FILE, PEER_FILE]
 
 /** Keeps a refused node from starting while the members that hold the evidence are down. */
 export interface Refusal {

@@ -16,12 +16,12 @@ import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHa
 import { ConfiguredArchives } from '#storage'
 import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
-import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
+import { WAL_DIRECTORY } from '../compose/node.ts'
 import { openStore } from '../ports.ts'
 import { GROUP } from '../wiring/group-ids.ts'
-import { directoryOf } from '../wiring/independent-groups.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
+import { directoryOfLog } from './log-directory.ts'
 import { requireFirst, withNumbersOf } from './restore.ts'
 
 /** What one snapshot has, as the layers read it. */
@@ -114,9 +114,6 @@ async function readPlan(archives: readonly Archive[], wanted: string | undefined
   ]
   return { config, cluster, logs, groups, report: reportRestore(clusters, cluster, logs, found) }
 }
-
-const directoryOfLog = (log: number, { storage, isStripe }: LogKind): string =>
-  storage !== 'segment' ? WAL_DIRECTORY : isStripe ? SEGMENT_DIRECTORY : directoryOf(log)
 
 /** Packs do not say how many stripes there were, and with another number their topics would be looked for in other logs. */
 function withoutSnapshot({ owner, damage }: FoundCluster<Survey>, { config, settings }: LoadedConfig): Config {

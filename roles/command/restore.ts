@@ -7,7 +7,7 @@ import type { Config } from '#base/config/schema'
 import { disagreement, sharedNumbersOf, withSharedNumbers } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvPair } from '#base/port/kv'
+import type { Kv, KvPair } from '#base/port/kv'
 import { recordText } from '#cli'
 import { isHoldingKey } from '#engine'
 import { isOfOneCluster } from '#meta'
@@ -15,6 +15,8 @@ import { CryptoRandom, NodeClock, NodeDisk, readChunks, sizeOfFile } from '#runt
 import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
 import { openStore } from '../ports.ts'
+import { reconcile } from './recover/reconcile.ts'
+import { type SurvivorReport, survivorText } from './recover/report.ts'
 
 export async function checkBackup(file: string): Promise<string> {
   return shown(await contentsOf(readChunks(file)))
@@ -23,26 +25,46 @@ export async function checkBackup(file: string): Promise<string> {
 /** Rejects with configInvalid for a configuration with which the data could not be used, with diskFull, and as `restoreBackup` does. */
 export async function restoreNode(file: string, loaded: LoadedConfig, crash: (reason: Error) => void): Promise<string> {
   const { config } = loaded
-  const { dataPath, nodeId } = config
+  const { dataPath } = config
   requireFirst(config)
-  const clock = new NodeClock()
   const disk = await NodeDisk.open(dataPath)
   const [{ freeBytes }, bytes] = [await disk.space(), await sizeOfFile(file)]
   if (freeBytes < bytes)
     throw new PlatformError(ERROR_CODES.diskFull, `the backup takes ${bytes} bytes, and ${dataPath} has ${freeBytes} free`)
+  return `restored into ${dataPath}; start the node with the same configuration\n${await restoreInto(disk, readChunks(file), loaded, crash)}`
+}
+
+/** Resolves with a description of what was restored. Rejects as `restoreBackup` does. */
+export async function restoreInto(
+  disk: NodeDisk,
+  chunks: AsyncIterable<Buffer>,
+  loaded: LoadedConfig,
+  crash: (reason: Error) => void,
+): Promise<string> {
+  const clock = new NodeClock()
+  const dataPath = disk.fullPath('')
+  const openKv = (): Promise<Kv> => openStore({ clock, disk, crash }, dataPath)
+  /** Set for a backup that was taken without a quorum. */
+  let survivor: BackupHead | undefined
+  let report: SurvivorReport | undefined
   const target = {
-    nodeId,
+    nodeId: loaded.config.nodeId,
     accept: async (head: BackupHead) => {
-      const fitting = withNumbersOf(head, loaded)
-      await openIdentity(disk, new CryptoRandom(), fitting, { dataPath, dataDirectories: [] })
+      if (head.isAsItIs) survivor = head
+      await openIdentity(disk, new CryptoRandom(), withNumbersOf(head, loaded), { dataPath, dataDirectories: [] })
       await markRestored(disk, new CryptoRandom())
     },
-    // It would meet the nodes of the old cluster, which know another node by its name, and connectors would take new messages for old ones. Nobody else has more of a log than it has.
-    keeps: ({ key }: KvPair) => !isOfOneCluster(key) && !isHoldingKey(key),
-    openKv: () => openStore({ clock, disk, crash }, dataPath),
+    // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
+    keeps: ({ key }: KvPair) => survivor !== undefined || (!isOfOneCluster(key) && !isHoldingKey(key)),
+    openKv,
+    finish: async () => {
+      if (survivor === undefined) return
+      const kv = await openKv()
+      report = await reconcile({ disk, clock, kv }, withNumbersOf(survivor, loaded), survivor.nodeId).finally(() => kv.close())
+    },
   }
-  const contents = await restoreBackup({ disk, clock }, target, readChunks(file))
-  return `restored into ${dataPath}; start the node with the same configuration\n${shown(contents)}`
+  const contents = await restoreBackup({ disk, clock }, target, chunks)
+  return report === undefined ? shown(contents) : survivorText(report, clock.realtime())
 }
 
 const shown = (contents: unknown): string => recordText(contents, new NodeClock().realtime())

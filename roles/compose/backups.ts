@@ -52,7 +52,14 @@ export function composeBackups(
     pack: (withinMs) => archiving.packNow(withinMs),
     snapshot: () => snapshots.writeNow(),
   }
-  return { components: [snapshots], routes: [...backupsOf(ports, config, host, engine), ...archiveRoutes(nodes, own)] }
+  let isStarted = false
+  const start = async (): Promise<void> => {
+    isStarted = true
+  }
+  return {
+    components: [snapshots, { name: 'backups', start, stop: async () => {} }],
+    routes: [...backupsOf(ports, config, host, engine, () => isStarted), ...archiveRoutes(nodes, own)],
+  }
 }
 
 /** The logs come last: then they end behind every cursor, committed offset and retained message of the metadata. */

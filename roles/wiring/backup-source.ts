@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a backup of a node is made of: the store and the logs, counted by the layers that know what is in them.
 
-import { type BackupSource, Backups, backupRoutes, type Census } from '#backup'
+import { type BackupSource, Backups, backupRoutes, type Census, closedLogFiles, ownLogDirectories } from '#backup'
 import type { Config } from '#base/config/schema'
 import { sharedNumbersOf } from '#base/config/shared-numbers'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { VERSION } from '#base/version'
 import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, LogCensus } from '#engine'
 import { MetaCensus } from '#meta'
-import type { RaftHost } from '#raft'
+import type { NodeCopy, RaftHost } from '#raft'
 
 /** None on a node of the metadata alone, which lacks the messages. */
 export function backupsOf(
@@ -18,19 +20,33 @@ export function backupsOf(
   config: Config,
   host: RaftHost,
   engine: Pick<EngineService, 'partialLogs'> | undefined,
+  isStarted: () => boolean,
 ): readonly ApiRoute[] {
   if (!config.roles.includes('engine') || engine === undefined) return []
   const backups = new Backups(
     { ...ports, logger: ports.logger.scope('backup') },
     {
       about: aboutNode(config),
-      catchUp: () => host.catchUp(),
-      copy: (view) => host.copy(view),
+      catchUp: () => (isStarted() ? host.catchUp() : Promise.reject(starting())),
+      copy: (view) => (isStarted() ? host.copy(view) : copyWhileWaiting(ports, host, view)),
       lacks: () => lackOf(engine.partialLogs().length),
       census: openCensus,
     },
   )
   return backupRoutes(backups)
+}
+
+const starting = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'the node is starting: try again in a moment')
+
+/** A node that waits for a quorum has not opened the logs of single topics and Kafka partitions yet. Their files are read as they lie. */
+async function copyWhileWaiting<View>({ disk }: Ports, host: RaftHost, view: () => View): Promise<NodeCopy<View>> {
+  const requireWaiting = (): void => {
+    if (!host.isWaitingForQuorum) throw starting()
+  }
+  requireWaiting()
+  const files = await closedLogFiles(disk, await ownLogDirectories(disk), requireWaiting)
+  const copy = await host.copy(view)
+  return { view: copy.view, logs: [...copy.logs, { files, close: async () => {} }] }
 }
 
 export const aboutNode = (config: Config): BackupSource['about'] => ({
@@ -45,7 +61,7 @@ const lackOf = (partialLogs: number): string | undefined =>
     ? undefined
     : `other nodes have the older messages of ${partialLogs} logs: ask a node with engine.keep_all = true, or take what is here with asItIs=true`
 
-function openCensus(): Census {
+export function openCensus(): Census {
   const parts = [new MetaCensus(), new LogCensus()]
   return {
     count: (pair: KvPair) => {

@@ -39,6 +39,8 @@ export interface BackupHead {
   readonly nodeId: number
   /** Keys that the data was laid out with, by path. */
   readonly numbers: Readonly<Record<string, number>>
+  /** Taken without a quorum: each Raft group is as far as this node had it, and they may not fit together. */
+  readonly isAsItIs?: true
 }
 
 export class BackupWriter {

@@ -69,7 +69,7 @@ export class Backups {
         await copy.view.close()
         for (const log of copy.logs) await log.close()
       }
-      return { createdAt, bytes, chunks: new BackupStream(clock, this.#read(copy.view, files, createdAt), close) }
+      return { createdAt, bytes, chunks: new BackupStream(clock, this.#read(copy.view, files, createdAt, isAsItIs), close) }
     } catch (error) {
       this.#isBusy = false
       throw error
@@ -88,12 +88,12 @@ export class Backups {
     }
   }
 
-  async *#read(view: KvIterator, files: readonly CopiedFile[], createdAt: string): AsyncGenerator<Buffer, void> {
+  async *#read(view: KvIterator, files: readonly CopiedFile[], createdAt: string, isAsItIs: boolean): AsyncGenerator<Buffer, void> {
     const { about, census: openCensus } = this.#source
     const writer = new BackupWriter()
     const census = openCensus()
     try {
-      yield writer.begin({ ...about, createdAt })
+      yield writer.begin({ ...about, createdAt, ...(isAsItIs && { isAsItIs }) })
       yield* pairRecords(this.#ports.clock, pagesOf(view), writer, census)
       for (const file of files) yield* this.#readFile(file, writer)
       yield writer.json('contents', { ...about, createdAt, ...census.result() })

@@ -6,7 +6,9 @@ export { backupRoutes } from './admin/backup-admin.ts'
 export { type BackupHead, contentsOf } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
 export type { Census } from './census.ts'
-export { type RestoreTarget, refuseUnfinished, requireEmpty, restoreBackup } from './restore.ts'
+export { DataReplacement } from './data-replacement.ts'
+export { closedLogFiles, logDirectories, ownLogDirectories } from './log-files.ts'
+export { type RestoreTarget, refuseUnfinished, removeRestored, requireEmpty, restoreBackup } from './restore.ts'
 export {
   chooseCluster,
   describeCluster,
@@ -15,5 +17,5 @@ export {
   type SnapshotSurvey,
   snapshotPairs,
 } from './snapshot/found-clusters.ts'
-export { type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
+export { beginGroups, type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
 export { Snapshots } from './snapshot/snapshots.ts'

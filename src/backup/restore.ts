@@ -9,12 +9,10 @@ import type { Disk, DiskFile } from '#base/port/disk'
 import type { Kv, KvPair } from '#base/port/kv'
 import { FileLogStore, makeSoleMember } from '#raft'
 import { type BackupHead, type BackupRecord, decodePairs, readBackup } from './backup-format.ts'
+import { LOG_FILE, OWN_LOGS, ownLogDirectories, SHARED_LOGS } from './log-files.ts'
 
 const MARKER = 'restore.unfinished'
-/** Files that a backup may write, and nothing else. */
-const LOG_FILE = /^(wal|segments|logs\/\d{1,10})\/\d{20}\.(log|index)$/
-const DIRECTORIES = ['kv', 'wal', 'segments']
-const OWN_LOGS = 'logs'
+const DIRECTORIES = ['kv', ...SHARED_LOGS]
 
 export interface RestorePorts {
   readonly disk: Disk
@@ -29,6 +27,8 @@ export interface RestoreTarget {
   keeps(pair: KvPair): boolean
   /** Opens the store of the node, once. */
   openKv(): Promise<Kv>
+  /** The last step, with the store and the logs closed. */
+  finish?(): Promise<void>
 }
 
 /** Rejects with dataDamaged when a restore into this directory has not come to its end. */
@@ -46,7 +46,7 @@ export function restoreBackup(ports: RestorePorts, target: RestoreTarget, chunks
 /** Lets `fill` write into the data directory, under the marker. Rejects with conflict when there is data, and as `fill` does; then the directory is as before. */
 export async function fillEmpty<Result>(disk: Disk, fill: () => Promise<Result>): Promise<Result> {
   await requireEmpty(disk)
-  if (await disk.exists(MARKER)) await removeAll(disk)
+  if (await disk.exists(MARKER)) await removeRestored(disk)
   else await (await disk.open(MARKER, 'create')).close()
   await disk.syncDirectory('')
   try {
@@ -54,7 +54,7 @@ export async function fillEmpty<Result>(disk: Disk, fill: () => Promise<Result>)
     await removeMarker(disk)
     return result
   } catch (error) {
-    await removeAll(disk)
+    await removeRestored(disk)
     await removeMarker(disk)
     throw error
   }
@@ -94,6 +94,7 @@ class Restore {
       await disk.syncDirectory(directory)
       await makeSoleMember(new FileLogStore(disk, clock, { directory }), this.#target.nodeId)
     }
+    await this.#target.finish?.()
     return this.#contents
   }
 
@@ -161,8 +162,8 @@ async function removeMarker(disk: Disk): Promise<void> {
 }
 
 /** What a restore writes. */
-async function removeAll(disk: Disk): Promise<void> {
-  const own = (await disk.list(OWN_LOGS)).map((name) => `${OWN_LOGS}/${name}`)
+export async function removeRestored(disk: Disk): Promise<void> {
+  const own = await ownLogDirectories(disk)
   for (const directory of [...DIRECTORIES, ...own, OWN_LOGS]) {
     if (!(await disk.exists(directory))) continue
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`)

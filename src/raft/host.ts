@@ -207,6 +207,11 @@ export class RaftHost implements Component {
     for (const { reclaimer } of this.#lanes) reclaimer.check()
   }
 
+  /** The shared log stores are open, and `start` waits for leaders. No group has been added yet. */
+  get isWaitingForQuorum(): boolean {
+    return this.#phase === 'starting' && this.#tickCount > 0
+  }
+
   /** Drops what the state machines of the retained log have given up. */
   async reclaimRetained(): Promise<void> {
     await this.#lanes.find(({ name }) => name === 'retained')?.reclaimer.reclaim()

@@ -17,6 +17,7 @@ export function backupRoutes(backups: Backups): readonly ApiRoute[] {
         tag: 'Node',
         summary: 'Back up the whole cluster into one file, which `robustmq restore` reads',
         role: 'admin',
+        worksWhileStarting: true,
         query: z.object({ asItIs: z.enum(['true', 'false']).default('false').describe(AS_IT_IS) }),
         failures: [ERROR_CODES.quotaExceeded, ERROR_CODES.notReady, ERROR_CODES.conflict],
       },

@@ -29,8 +29,13 @@ export function restoreStates({ disk, clock }: RestorePorts, { nodeId, open, pag
     } finally {
       await kv.close()
     }
-    const stores = new Map<string, Map<GroupId, LogIndex>>()
-    for (const { group, applied, directory } of groups) stores.set(directory, (stores.get(directory) ?? new Map()).set(group, applied))
-    for (const [directory, applied] of stores) await beginLogs(new FileLogStore(disk, clock, { directory }), nodeId, applied)
+    await beginGroups({ disk, clock }, nodeId, groups)
   })
+}
+
+/** Gives each group an empty Raft log, with this node as its only member. */
+export async function beginGroups({ disk, clock }: RestorePorts, nodeId: number, groups: readonly RestoredGroup[]): Promise<void> {
+  const stores = new Map<string, Map<GroupId, LogIndex>>()
+  for (const { group, applied, directory } of groups) stores.set(directory, (stores.get(directory) ?? new Map()).set(group, applied))
+  for (const [directory, applied] of stores) await beginLogs(new FileLogStore(disk, clock, { directory }), nodeId, applied)
 }

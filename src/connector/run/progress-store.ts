@@ -6,6 +6,7 @@
 //   'connector-ids'                 what ids of records begin with, drawn once for the cluster
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { KvPair } from '#base/port/kv'
 import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-client'
@@ -101,6 +102,13 @@ export class ProgressStore {
 
 export const isLife = (owner: BrokerIdentity | undefined, { node, bootEpoch }: BrokerIdentity): boolean =>
   owner?.node === node && owner.bootEpoch === bootEpoch
+
+/** For a rebuilt cluster: the value of an item of the key-value store, with its positions clamped if it is the progress of a connector. */
+export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position): Buffer {
+  if (key.indexOf(keyOf('')) !== 0) return value
+  const progress = JSON.parse(value.toString()) as Progress
+  return encode({ ...progress, places: progress.places.map(([log, next]) => [log, clamp(log, next)]) })
+}
 
 const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)
 

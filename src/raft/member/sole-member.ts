@@ -15,7 +15,7 @@ export async function makeSoleMember(store: LogStore, node: NodeId): Promise<voi
 
 /**
  * Gives states that have come without their logs an empty log each, with this node as the only member. `applied`: the index that the state of each group has come to. It is
- * above 0, so a member that joins later is sent the state. Opens the store, which must be empty, and closes it.
+ * above 0, so a member that joins later is sent the state. Opens the store, which must have none of these groups, and closes it.
  */
 export async function beginLogs(store: LogStore, node: NodeId, applied: ReadonlyMap<GroupId, LogIndex>): Promise<void> {
   const term = 1

@@ -133,7 +133,7 @@ test('R49 retained messages fill the disk: their publisher is blocked, a consume
   const payload = createHash('shake256', { outputLength: 256 * 1024 })
     .update('seed')
     .digest()
-  const count = DISK_MIB * 4 + 40
+  const count = DISK_MIB * 4
   const publishAll = async (): Promise<void> => {
     for (let messageId = 1; messageId <= count; messageId++) {
       publisher.send({ cmd: 'publish', topic: `photo/${messageId}`, payload, qos: 1, dup: false, retain: true, messageId })

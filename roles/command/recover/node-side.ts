@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a node does about `robustmq recover`: it lets a recovery finish before it starts, and ends when one is requested later.
+import { DataReplacement } from '#backup'
+import { onlyServesClients } from '#base/broker-node'
+import type { LoadedConfig } from '#base/config/load'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { Rounds } from '#base/pace/rounds'
+import type { Ports } from '#base/port/ports'
+import { NodeDisk } from '#runtime'
+
+const CHECK_MS = 1_000
+
+/** To be called before anything in the data directory is read. Rejects as the recovery does, which cancels it. */
+export async function yieldToRecovery(
+  { clock, logger, crash }: Pick<Ports, 'clock' | 'logger' | 'crash'>,
+  loaded: LoadedConfig,
+): Promise<void> {
+  const { dataPath, roles } = loaded.config
+  if (onlyServesClients(roles)) return
+  const disk = await NodeDisk.open(dataPath)
+  const replacement = new DataReplacement(disk)
+  if ((await replacement.stage()) !== undefined) {
+    logger.log('warn', 'a recovery is under way: the node starts when it is complete')
+    const { Recovery } = await import('./recovery.ts')
+    const report = await new Recovery(disk, loaded, crash).resume()
+    if (report !== undefined) logger.log('warn', 'completed the recovery', { report })
+  }
+  const endIfRequested = async (): Promise<void> => {
+    try {
+      // As a failure, so that a supervisor starts the node again.
+      if ((await replacement.stage()) !== undefined)
+        crash(new PlatformError(ERROR_CODES.stopping, 'stopped by "robustmq recover": start the node again'))
+    } catch (error) {
+      // The process may be out of file descriptors: the next round looks again.
+      if (!isPlatformError(error)) throw error
+    }
+  }
+  new Rounds(clock, CHECK_MS, endIfRequested).start()
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// A rebuild beside a cluster that still works would split it in two. Every member that the survivor knows of is asked first.
+import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Disk } from '#base/port/disk'
+import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
+import { RpcAdminClient } from '#meta'
+import { CryptoRandom, NodeClock, NodeFileReader } from '#runtime'
+import { createOperatorClient, PeerFile } from '#server'
+import { linkOptions } from '../../cluster/cluster-grpc.ts'
+import { GROUP } from '../../wiring/group-ids.ts'
+import { SILENT } from '../../wiring/silent-logger.ts'
+
+const ASK_MS = 5_000
+/** A founder writes this entry by itself, even on an empty disk. */
+const BOOTSTRAP_INDEX = 1
+
+/** Rejects with conflict when the nodes that answer, together with the survivor, are a quorum of the metadata. Resolves with the other nodes that answer. */
+export async function requireNoQuorum(disk: Disk, config: Config, survivor: number): Promise<readonly number[]> {
+  const answers = await askAll(disk, config)
+  const others = [...answers.keys()].filter((node) => node !== survivor).sort((a, b) => a - b)
+  for (const { voters } of answers.values()) {
+    const available = voters.filter((node) => node === survivor || answers.has(node))
+    if (available.length <= voters.length / 2) continue
+    const advice =
+      'start this node if it is stopped, and let the lost nodes rejoin. If logs have lost their quorum for good, stop all nodes and repeat the command'
+    throw new PlatformError(
+      ERROR_CODES.conflict,
+      `the cluster has a quorum (nodes ${available.join(', ')} of ${voters.join(', ')}): ${advice}`,
+    )
+  }
+  return others
+}
+
+/** The root metadata group, from each node that answers and has data. */
+async function askAll(disk: Disk, config: Config): Promise<ReadonlyMap<number, MetaGroupStatus>> {
+  const ports = { clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT }
+  const addresses = new Map([
+    ...(await PeerFile.inspect(disk, ports.clock)).addresses,
+    ...config.metaAddrs.map(({ node, address }) => [node, address] as const),
+  ])
+  const operator = createOperatorClient(ports, config, await linkOptions(new NodeFileReader(), config))
+  const answers = new Map<number, MetaGroupStatus>()
+  const ask = async (node: number): Promise<void> => {
+    try {
+      const root = (await new RpcAdminClient(operator.client, node, ASK_MS).status()).find(({ group }) => group === GROUP.metadata)
+      if (root !== undefined && root.commit > BOOTSTRAP_INDEX) answers.set(node, root)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      if (error.code !== ERROR_CODES.refusedByPeer) return
+      throw new PlatformError(
+        ERROR_CODES.conflict,
+        `cannot tell whether there is a quorum, because node ${node} refuses this command: ${error.message}`,
+      )
+    }
+  }
+  try {
+    operator.setPeers(addresses)
+    await Promise.all([...addresses.keys()].map(ask))
+    return answers
+  } finally {
+    operator.close()
+  }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+// Tells the operator what a sole survivor had, and what is or may be lost.
+import { formatRfc3339 } from '#base/text/rfc3339'
+import { recordText } from '#cli'
+
+export interface LogOutcome {
+  readonly log: number
+  /** Undefined for a stripe, which many topics share. */
+  readonly topic: string | undefined
+  readonly copy: 'full' | 'partial' | 'none'
+  readonly end: number
+  /** The highest position that the metadata knows of. */
+  readonly knownEnd: number
+  /** 0 when it is not known. */
+  readonly newestMs: number
+}
+
+export interface SurvivorReport {
+  readonly counts: Readonly<Record<string, number>>
+  readonly logs: readonly LogOutcome[]
+}
+
+const CAVEATS = `May be lost: whatever the other nodes acknowledged without this one, including changes to sessions, users and ACL rules.
+Messages may be delivered again. Check the offsets of Kafka consumer groups, which are not adjusted.
+`
+
+export function survivorText({ counts, logs }: SurvivorReport, nowMs: number): string {
+  const used = logs.filter(({ copy, end, knownEnd }) => copy === 'none' || end > 0 || knownEnd > 0)
+  const lines = used.map((one) => `log ${one.log}${one.topic === undefined ? '' : ` ${JSON.stringify(one.topic)}`}: ${fateOf(one)}\n`)
+  return `${recordText(counts, nowMs)}${lines.join('')}${CAVEATS}`
+}
+
+function fateOf({ copy, end, knownEnd, newestMs }: LogOutcome): string {
+  switch (copy) {
+    case 'none':
+      return 'LOST, this node had no replica'
+    case 'partial':
+      return `LOST before offset ${end} unless archived, this node had a partial replica`
+    case 'full': {
+      const newest = newestMs === 0 ? '' : `, newest message of ${formatRfc3339(newestMs)}`
+      return `kept up to offset ${end}${newest}${knownEnd > end ? `; at least ${knownEnd - end} later messages are LOST` : ''}`
+    }
+  }
+}

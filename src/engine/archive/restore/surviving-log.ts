@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// One log as a sole survivor has it: its stored state and the Raft entries that were not applied yet. No engine runs meanwhile.
+import type { Kv } from '#base/port/kv'
+import type { NodeId } from '#base/port/peer-transport'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { RecordBatch } from '#contract/record/record-batch'
+import type { Entry } from '#raft'
+import { batchBytesOf } from '../../log/append/append-number.ts'
+import { decodeControl, isBatch } from '../../log/append/control-record.ts'
+import { HoldingTable } from '../../log/replica/holding-table.ts'
+import { removeStoredLog } from '../../log/store/log-removal.ts'
+import { StoredLog } from '../../log/store/stored-log.ts'
+import { KnownLogs, logTablePairs } from './log-tables.ts'
+import { RestoredLog } from './restored-log.ts'
+
+export class SurvivingLog {
+  readonly #kv: Kv
+  readonly #stored: StoredLog
+  readonly #holdings: HoldingTable
+  #tablesIndex = 0
+  end: Position = 0
+  /** Append time of the newest record; 0 when it is not known. */
+  newestMs = 0
+
+  /** `survivor`: the id that the node had in the old cluster. */
+  constructor(kv: Kv, log: LogId, isSegment: boolean, survivor: NodeId) {
+    this.#kv = kv
+    this.#stored = new StoredLog(log, kv, isSegment)
+    this.#holdings = new HoldingTable(survivor)
+  }
+
+  /** The survivor relied on other nodes for the records. */
+  get isPartial(): boolean {
+    return this.#holdings.own !== undefined
+  }
+
+  /** Resolves with the index that the stored state covers. */
+  async open(): Promise<number> {
+    const loaded = await this.#stored.load()
+    if (loaded === undefined) return 0
+    const { state, holdings, lastAppendTimeMs } = loaded
+    this.#holdings.restore(holdings)
+    this.#tablesIndex = state.tablesIndex ?? 0
+    this.end = state.end
+    this.newestMs = lastAppendTimeMs
+    return state.appliedIndex
+  }
+
+  /** Notes what the entries will do when the node applies them. Stores nothing. */
+  preview(entries: readonly Entry[]): void {
+    for (const { index, term, kind, data } of entries) {
+      if (kind !== 'normal') continue
+      if (isBatch(data)) {
+        const batch = RecordBatch.parse(batchBytesOf(data))
+        if (batch.term !== term) continue
+        this.end = batch.basePosition + batch.recordCount
+        this.newestMs = batch.appendTimeMs
+      } else {
+        const control = decodeControl(data)
+        if (control.kind === 'hold' && index > this.#tablesIndex) this.#holdings.change(control.change, index, this.end)
+      }
+    }
+  }
+
+  /** Keeps the log, as the only replica. */
+  async keep(): Promise<void> {
+    const others = await this.#kv.scan(this.#stored.keys.holdings)
+    await this.#kv.write(
+      others.map(({ key }) => ({ key, value: undefined })),
+      { sync: false },
+    )
+  }
+
+  /** Replaces the state by that of an empty log which continues at `end` and still lists its archived packs. */
+  async reset(): Promise<void> {
+    const { log } = this.#stored
+    const known = new KnownLogs()
+    for await (const page of logTablePairs(this.#kv, [log], async () => {})) for (const pair of page) known.take(pair)
+    known.of(log).end = this.end
+    await removeStoredLog(this.#kv, log)
+    for (const page of new RestoredLog(known.of(log)).pages()) await this.#kv.write(page, { sync: false })
+  }
+}
