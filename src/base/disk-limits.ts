@@ -69,6 +69,13 @@ export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits 
 /** With less free than this the metadata is not written: RocksDB needs this much to open. What the spare file gives back is enough to go on with. */
 export const metadataWaitsBelow = (sizeBytes: number): number => Math.floor(diskLimits(sizeBytes, Number.POSITIVE_INFINITY).spareBytes / 2)
 
+/**
+ * With `limits.disk_free_min = "auto"`, publishers also wait below this. A compaction of RocksDB rewrites its tables before it frees any. One that
+ * lacks the space fails again and again, and in the end stalls all writes, including the cursors of consumers.
+ */
+export const compactionHeadroom = (sizeBytes: number, freeMinBytes: number, tableBytes: number): number =>
+  freeMinBytes === Number.POSITIVE_INFINITY ? Math.min(FREE_MIN_MAX, tableBytes + 2 * diskLimits(sizeBytes, freeMinBytes).spareBytes) : 0
+
 /** Writes that the key-value store collects before they become a table. */
 export const storeBufferBytes = (diskBytes: number): number => {
   const { spareBytes } = diskLimits(diskBytes, Number.POSITIVE_INFINITY)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds publishers up while the disk is nearly full: a full disk ends the process, and with it those who could empty the logs by reading them.
+// Holds publishers up while the disk is nearly full: a full disk would also stall the consumers, whose progress frees space.
 import type { Alarms } from '#base/alarms'
 import { formatSize } from '#base/config/text/size'
-import { diskLimits, metadataWaitsBelow } from '#base/disk-limits'
+import { compactionHeadroom, diskLimits, metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk, DiskSpace } from '#base/port/disk'
@@ -25,6 +25,7 @@ export class DiskAlarm {
   readonly #alarms: Pick<Alarms, 'tell'>
   readonly #hold = new PublisherHold()
   readonly #hasCopies: boolean
+  readonly #tableBytes: () => number
   #freeMinBytes: number
   /** As of the last look, while it is raised. */
   #freeBytes = 0
@@ -39,7 +40,9 @@ export class DiskAlarm {
     alarms: Pick<Alarms, 'tell'>,
     freeMinBytes: number,
     hasCopies = false,
+    tableBytes = (): number => 0,
   ) {
+    this.#tableBytes = tableBytes
     this.#hasCopies = hasCopies
     this.full = new FullDisk(clock, logger)
     this.#clock = clock
@@ -89,7 +92,9 @@ export class DiskAlarm {
 
   async #check(): Promise<void> {
     try {
-      this.#judge(await this.#disk.space())
+      // The store may be closed by the time the disk answers.
+      const tableBytes = this.#tableBytes()
+      this.#judge(await this.#disk.space(), tableBytes)
     } catch (error) {
       // Not to know is no reason to stop: writes that fail say so themselves.
       if (!isPlatformError(error)) throw error
@@ -99,8 +104,9 @@ export class DiskAlarm {
       this.#timer = this.#clock.after(this.raised || this.full.isFull ? RAISED_CHECK_MS : CHECK_MS, () => void this.#check())
   }
 
-  #judge({ freeBytes, sizeBytes }: DiskSpace): void {
-    const { publishersWaitBelow: minimum, copiesWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+  #judge({ freeBytes, sizeBytes }: DiskSpace, tableBytes: number): void {
+    const { publishersWaitBelow, copiesWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+    const minimum = Math.max(publishersWaitBelow, compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes))
     this.#freeBytes = freeBytes
     this.full.judge(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasCopies ? copiesWaitBelow : 0))
     if (!this.raised && freeBytes < minimum) {

@@ -55,7 +55,7 @@ export class Operation {
 
   /** `isWatched`: whether anyone may have subscribed below $SYS. */
   constructor(
-    ports: Pick<Ports, 'clock' | 'disk' | 'http' | 'memory' | 'metrics' | 'random'>,
+    ports: Pick<Ports, 'clock' | 'disk' | 'http' | 'kv' | 'memory' | 'metrics' | 'random'>,
     logger: Logger,
     config: Config,
     { publisher, store, metrics, alarms }: OperationParts,
@@ -72,7 +72,7 @@ export class Operation {
     this.systemValues = new SystemValues(clock, nodeId, figuresOf(metrics, figures, memory, this.slowSubscriptions), alarms)
     this.systemTopics = new SystemTopics(clock, system, isWatched, this.systemValues.list(), mqtt.sysInterval)
     const hasCopies = config.metaAddrs.length > 1 && config.roles.includes('engine')
-    this.diskAlarm = new DiskAlarm(clock, disk, logger, alarms, limits.diskFreeMin, hasCopies)
+    this.diskAlarm = new DiskAlarm(clock, disk, logger, alarms, limits.diskFreeMin, hasCopies, () => ports.kv.tableBytes?.() ?? 0)
     this.heapRoom = new HeapRoom(clock, memory)
     this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapRoom, logger, alarms, limits.memoryHigh, () => this.output.queuedBytes)
     this.output = new OutputBudget(this.#outputBytesMax(config))

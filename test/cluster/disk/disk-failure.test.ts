@@ -124,7 +124,8 @@ test('R49 on a full disk clients that connect are refused with a reason, who is 
 test('R49 retained messages fill the disk: their publisher is blocked, a consumer goes on, and publishing resumes when there is space', {
   timeout: 240_000,
 }, async (context) => {
-  const disk = SmallDisk.mount(context, DISK_MIB)
+  const sizeMiB = 80
+  const disk = SmallDisk.mount(context, sizeMiB)
   if (disk === undefined) return context.skip('mounting a file system takes root')
   const server = await ServerProcess.start({ directory: join(disk.directory, 'data'), context })
   const { client: publisher } = await RawClient.connect(server.port, 'camera', { keepalive: 0 })
@@ -133,7 +134,7 @@ test('R49 retained messages fill the disk: their publisher is blocked, a consume
   const payload = createHash('shake256', { outputLength: 256 * 1024 })
     .update('seed')
     .digest()
-  const count = DISK_MIB * 4
+  const count = sizeMiB * 4
   const publishAll = async (): Promise<void> => {
     for (let messageId = 1; messageId <= count; messageId++) {
       publisher.send({ cmd: 'publish', topic: `photo/${messageId}`, payload, qos: 1, dup: false, retain: true, messageId })
@@ -148,7 +149,7 @@ test('R49 retained messages fill the disk: their publisher is blocked, a consume
   const publishing = publishAll()
   await untilReadyTells(server, /publishers wait/)
   await whileAlive(server, assertRetained(1))
-  disk.resize(8 * DISK_MIB)
+  disk.resize(8 * sizeMiB)
   await whileAlive(server, publishing)
   for (let messageId = 2; messageId <= count; messageId++) await assertRetained(messageId)
   assert.equal(await server.stop(), 0)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps room on the disk. When it runs short, messages go: first those that every session, group and reader has read, then the oldest. Appends wait only when that does not help in time.
-import { diskLimits, STORED_GROWTH } from '#base/disk-limits'
+import { compactionHeadroom, diskLimits, STORED_GROWTH } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
@@ -20,6 +20,8 @@ const MIB = 1024 * 1024
 const UNSEEN_BYTES_MIN = 4 * MIB
 /** A compaction writes again what it compacts, up to this, before it gives anything back. */
 const COMPACTION_BYTES_MAX = 1024 * MIB
+/** Room is made up to this multiple of the free space at which publishers wait for compactions, so that they are released again. */
+const HEADROOM_FACTOR = 1.2
 /** Tables are compacted for a part of them at least. */
 const COMPACTED_PART = 1 / 8
 /** What is owed to somebody moves out of files that are to go: where it is little; then where it is not all; and at last it is given up. */
@@ -173,8 +175,10 @@ export class RoomKeeper {
     const { roomIsMadeBelow, appendsWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
     this.#judge(freeBytes, appendsWaitBelow)
     if (roomIsMadeBelow === 0) return 0
-    const reserve = Math.min(this.#services.tableBytes(), COMPACTION_BYTES_MAX, sizeBytes / 4)
-    const missing = roomIsMadeBelow + reserve - freeBytes
+    const tableBytes = this.#services.tableBytes()
+    const headroom = HEADROOM_FACTOR * compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes)
+    const reserve = Math.min(tableBytes, COMPACTION_BYTES_MAX, sizeBytes / 4)
+    const missing = Math.max(roomIsMadeBelow + reserve, headroom) - freeBytes
     const distance = missing > 0 ? freeBytes - appendsWaitBelow : -missing
     this.#unseenBytes = Math.max(UNSEEN_BYTES_MIN, distance / 2 / STORED_GROWTH)
     return missing
