@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { until } from '../eventually.ts'
 import { fetchText } from '../process-figures.ts'
 import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
@@ -115,9 +116,7 @@ test('R49 on a full disk clients that connect are refused with a reason, who is 
     clearInterval(filling)
   }
   disk.clear()
-  while ((await RawClient.connect(server.port, 'late')).connack.returnCode !== 0) {
-    // There is room, and the node is about to see it.
-  }
+  await until(async () => (await RawClient.connect(server.port, 'late')).connack.returnCode === 0)
   assert.equal(await server.stop(), 0)
 })
 
@@ -173,14 +172,11 @@ async function holdOut(server: ServerProcess, disk: SmallDisk): Promise<void> {
 
 /** Asks until /health/ready answers so. */
 async function untilReadyTells(server: ServerProcess, words: RegExp, wanted = 200): Promise<void> {
-  for (;;) {
-    const answer = await Promise.race([fetchText(server, '/health/ready').catch(() => undefined), server.exited])
-    if (typeof answer !== 'object') {
-      if (answer !== undefined) assert.fail(`the node ended with ${answer}: ${lastLine(server)}`)
-      continue
-    }
-    if (answer.status === wanted && words.test(answer.text)) return
+  const tells = async (): Promise<boolean> => {
+    const answer = await fetchText(server, '/health/ready').catch(() => undefined)
+    return answer?.status === wanted && words.test(answer.text)
   }
+  await whileAlive(server, until(tells, { what: `/health/ready has not said ${words}` }))
 }
 
 function faultySync(context: TestContext): { readonly faulty: FaultySync; readonly directory: string } | undefined {

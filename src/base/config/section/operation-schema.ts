@@ -118,7 +118,7 @@ export const LIMITS = section('Conditions of the node under which publishers are
     max: '1024TiB',
     auto: true,
     reload: true,
-    text: 'Free bytes on the disk of data_path below which publishers wait. "auto": 1/8 of the disk, at most 256MiB. Before it comes to that, room is made: messages go first that every session, shared group and reader has read, then the oldest. 0 turns both off.',
+    text: 'Free bytes on the disk of data_path below which publishers wait. "auto": 1/8 of the disk or what RocksDB needs for a compaction, at most 256MiB. Before it comes to that, room is made: messages go first that every session, shared group and reader has read, then the oldest. 0 turns both off.',
   }),
   memoryHigh: size({
     default: 'auto',
