@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves positions in the metadata back to the ends of their logs. Raft groups replicate independently, so a sole survivor can have a cursor whose
 // messages never reached it. New messages get those positions again, and the cursor would skip them.
+import { must } from '#base/assert'
 import type { KvPair } from '#base/port/kv'
 import type { Cursor } from '#contract/record/session'
 import { decodeCursor, encodeCursor } from './codec/cursor-codec.ts'
 import { GROUP_PREFIX_BYTES, positionTableOf } from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
-import { decodeHead, encodeHead } from './codec/retained-codec.ts'
+import { decodeBody, decodeHead, encodeBody, encodeHead } from './codec/retained-codec.ts'
 import { decodeSubscription, encodeSubscription } from './codec/session-codec.ts'
 
 /** Returns the position, or the end of the log if that is lower. */
 type Clamp = (log: number, position: number) => number
 
-/** A retained message of another log is compared with a new one by time, not by position. */
+/** A retained message of another log is compared with a new one by time, and is not expected to reach a new subscriber through the log. */
 const NO_LOG = 0xffff_ffff
 
 /** The value of a pair with all its positions clamped. `rewindItem` does the same for an item of the key-value store, whose format other layers own. */
@@ -28,6 +29,11 @@ export function rewindMeta({ key, value }: KvPair, clamp: Clamp, rewindItem: (it
     case 'retainedHead': {
       const head = decodeHead(value)
       return exists(head.log, head.position, clamp) ? value : encodeHead({ ...head, log: NO_LOG })
+    }
+    case 'retainedBody': {
+      const message = decodeBody('', value)
+      const { log, position } = message
+      return exists(log, position, clamp) ? value : must(encodeBody({ log: NO_LOG, position, message }), 'a message has a body')
     }
     case 'kvPair': {
       const item = decodePair(value)

@@ -440,7 +440,7 @@ export function isOfOneCluster(key: Buffer): boolean {
   return table === TABLE.member || (table === TABLE.kvPair && OF_ONE_CLUSTER.some((name) => key.subarray(PREFIX_BYTES).equals(name)))
 }
 
-const WITH_POSITIONS = ['cursor', 'subscription', 'retainedHead', 'kvPair'] as const
+const WITH_POSITIONS = ['cursor', 'subscription', 'retainedHead', 'retainedBody', 'kvPair'] as const
 
 /** The table of a key of the metadata, if its values can refer to positions in logs. */
 export const positionTableOf = (key: Buffer): (typeof WITH_POSITIONS)[number] | undefined =>

@@ -35,7 +35,7 @@ export function decodeHead(bytes: Buffer): RetainedHead {
 }
 
 /** The body of a write that stores a message; undefined for one that removes it. */
-export function encodeBody(write: RetainedWrite): Buffer | undefined {
+export function encodeBody(write: Pick<RetainedWrite, 'log' | 'position' | 'message'>): Buffer | undefined {
   const message = write.message
   if (message === undefined) return undefined
   const writer = new FieldWriter(BODY_VERSION, 64 + message.headers.length + message.payload.length)
