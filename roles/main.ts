@@ -54,17 +54,8 @@ async function main(command: Command): Promise<void> {
       return process.exit(EXIT.clean)
     case 'hash-password':
       return process.exit((await hash(command.form)) ? EXIT.clean : EXIT.usage)
-    case 'check': {
-      const { checkFiles } = await import('./configuration/check-files.ts')
-      const { withNumbersOfData } = await import('./cluster/shared-numbers.ts')
-      const { withAssignedId } = await import('./cluster/assigned-id.ts')
-      const files = new NodeFileReader()
-      const loaded = await withAssignedId(files, await loadAll(command))
-      const problems = await checkFiles(files, (await withNumbersOfData(files, loaded)).config)
-      for (const problem of problems) say(problem)
-      if (problems.length === 0) process.stdout.write('the configuration is valid\n')
-      return process.exit(problems.length === 0 ? EXIT.clean : EXIT.usage)
-    }
+    case 'check':
+      return process.exit((await check(command)) ? EXIT.clean : EXIT.usage)
     case 'print-config':
       // What is long and goes into a pipe is not written at once, and an exit would cut it off.
       await new Promise((resolve) => process.stdout.write(renderEffective(load(command).settings), resolve))
@@ -100,6 +91,19 @@ async function main(command: Command): Promise<void> {
     default:
       return assertNever(command)
   }
+}
+
+/** Whether the configuration, and the files that it names, are valid. */
+async function check(command: ConfigOptions): Promise<boolean> {
+  const { checkFiles } = await import('./configuration/check-files.ts')
+  const { withNumbersOfData } = await import('./cluster/shared-numbers.ts')
+  const { withAssignedId } = await import('./cluster/assigned-id.ts')
+  const files = new NodeFileReader()
+  const loaded = await withAssignedId(files, await loadAll(command))
+  const problems = await checkFiles(files, (await withNumbersOfData(files, loaded)).config)
+  for (const problem of problems) say(problem)
+  if (problems.length === 0) process.stdout.write('the configuration is valid\n')
+  return problems.length === 0
 }
 
 /** Resolves with what is to be said. */

@@ -3,6 +3,7 @@
 export { NodeBackends } from './backend/node-backends.ts'
 export { CryptoRandom } from './crypto-random.ts'
 export { type Descriptors, descriptorLimit, openDescriptors, shareDescriptors } from './descriptors.ts'
+export { fileFacts } from './file/file-facts.ts'
 export { NodeDisk } from './file/node-disk.ts'
 export { NodeFileReader } from './file/node-file-reader.ts'
 export { PrivateFile } from './file/private-file.ts'

@@ -3,7 +3,6 @@
 //
 // The command and the node meet in the data directory only. A running node ends when it sees the request. A starting node waits for the command,
 // or continues its work if the command has died, as it does when both run in one container.
-import { statSync } from 'node:fs'
 import { Backups, closedLogFiles, DataReplacement, logDirectories, removeRestored } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -14,7 +13,7 @@ import type { Disk } from '#base/port/disk'
 import type { Kv } from '#base/port/kv'
 import { replaceFile } from '#base/replace-file'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { NodeClock, NodeDisk, NodeFileReader } from '#runtime'
+import { fileFacts, NodeClock, NodeDisk, NodeFileReader } from '#runtime'
 import { REFUSAL_FILE, REPLICA_ENTRIES } from '../../cluster/data-directory.ts'
 import { acceptIdentity, IDENTITY_FILE } from '../../cluster/identity.ts'
 import { identityOf, withNumbersOfData } from '../../cluster/shared-numbers.ts'
@@ -36,13 +35,11 @@ type Crash = (reason: Error) => void
 /** Resolves with the report. Rejects with configInvalid, conflict, dataLocked, diskFull or dataDamaged; the data is then unchanged. */
 export async function recoverNode(loaded: LoadedConfig, crash: Crash): Promise<string> {
   const { dataPath } = loaded.config
-  const directory = statSync(dataPath, { throwIfNoEntry: false })
-  if (directory === undefined) throw noData(dataPath)
-  const owner = statSync(`${dataPath}/${IDENTITY_FILE}`, { throwIfNoEntry: false })?.uid
-  if (owner !== undefined && owner !== (process.geteuid?.() ?? owner))
+  if (fileFacts(dataPath) === undefined) throw noData(dataPath)
+  if (fileFacts(`${dataPath}/${IDENTITY_FILE}`)?.isOwn === false)
     throw new PlatformError(
       ERROR_CODES.configInvalid,
-      `run the command as the user who owns ${dataPath} (uid ${owner}), or the node cannot read the result`,
+      `run the command as the user who owns ${dataPath}, or the node cannot read the result`,
     )
   return await new Recovery(await NodeDisk.open(dataPath), loaded, crash).run()
 }
@@ -179,8 +176,7 @@ async function requireNoInstallation(disk: Disk): Promise<void> {
 async function requireSpace(disk: Disk): Promise<void> {
   let bytes = 0
   for (const directory of ['kv', ...(await logDirectories(disk))])
-    for (const name of await disk.list(directory))
-      bytes += statSync(disk.fullPath(`${directory}/${name}`), { throwIfNoEntry: false })?.size ?? 0
+    for (const name of await disk.list(directory)) bytes += fileFacts(disk.fullPath(`${directory}/${name}`))?.size ?? 0
   const { freeBytes } = await disk.space()
   if (freeBytes >= bytes) return
   const advice = 'enlarge the disk, or use "ctl backup --as-it-is" and restore elsewhere'
