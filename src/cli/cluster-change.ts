@@ -55,6 +55,7 @@ export class ClusterChange {
   readonly #clock: Clock
   readonly #options: ChangeOptions
   readonly #giveUpAtMs: number
+  #hasReachedCluster = false
 
   /** Its time begins now. */
   constructor(look: ClusterLook, access: ClusterAccess, clock: Clock, options: ChangeOptions) {
@@ -136,7 +137,7 @@ export class ClusterChange {
 
   /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
   async rejoin(node: NodeId, losesMessages: boolean): Promise<string> {
-    const first = await this.#look.look()
+    const first = await this.#poll()
     const objection = rejoinObjection(node, first)
     if (objection !== undefined) throw refused(objection)
     let rejoin = await this.#lastRejoin(node)
@@ -283,7 +284,7 @@ export class ClusterChange {
   /** Whether a node that may have been started a moment ago begins to answer. */
   async #comesUp(node: NodeId): Promise<boolean> {
     for (const endMs = this.#clock.monotonic() + STARTUP_MS; this.#clock.monotonic() < endMs; await this.#pause())
-      if (isRunning(node, await this.#look.look())) return true
+      if (isRunning(node, await this.#poll())) return true
     return false
   }
 
@@ -299,6 +300,20 @@ export class ClusterChange {
     return must(this.#access.rejoin?.(member, CHANGE_MS), 'ids are reused only where nodes remember disks')
   }
 
+  /** Fails at once if the cluster has never answered, which suggests wrong addresses. Later silence is retried until the timeout. */
+  async #poll(): Promise<ClusterPicture> {
+    for (;;) {
+      try {
+        const picture = await this.#look.look()
+        this.#hasReachedCluster = true
+        return picture
+      } catch (error) {
+        if (!isPlatformError(error) || !this.#hasReachedCluster || this.#clock.monotonic() >= this.#giveUpAtMs) throw error
+      }
+      await this.#pause()
+    }
+  }
+
   /** What every group has for members is known from its leader: what is concluded from that is so. */
   #lookAtLeaders(): Promise<ClusterPicture> {
     return this.#inGroups(
@@ -311,7 +326,7 @@ export class ClusterChange {
   async #inGroups(left: (picture: ClusterPicture) => readonly GroupPicture[], step: Step, obstacles = unheard): Promise<ClusterPicture> {
     let waited = ''
     for (;;) {
-      const picture = await this.#look.look()
+      const picture = await this.#poll()
       const groups = left(picture)
       const reasons = obstacles(picture, groups)
       if (groups.length === 0 && reasons.length === 0) return picture
@@ -345,7 +360,7 @@ export class ClusterChange {
   /** The same call at one node after the other, until one of them has done it. */
   async #anywhere<Answer>(call: (admin: MetaAdminClient, member: NodeId) => Promise<Answer>, except: NodeId = 0): Promise<Answer> {
     for (;;) {
-      const { nodes } = await this.#look.look()
+      const { nodes } = await this.#poll()
       const reasons: string[] = []
       for (const { node, problem } of nodes) {
         if (problem !== undefined || node === except) continue

@@ -281,3 +281,16 @@ describe('ctl cluster transfer', () => {
     assert.deepEqual([failed['done'], failed['code']], [false, 'invalid'])
   })
 })
+
+it('a change outlasts a moment in which no node answers', async () => {
+  const cluster = new FakeCluster([1, 2])
+  const clock = new WaitingClock()
+  cluster.failures.push(ERROR_CODES.notLeader)
+  clock.waits.push(() => {
+    cluster.down.add(1).add(2)
+    clock.waits.push(() => cluster.down.clear())
+  })
+  const { isDone, err } = await run(cluster, 'add 3 h3:1', clock)
+  assert.ok(isDone, err)
+  for (const { learners } of cluster.groups) assert.deepEqual(learners, [3])
+})
