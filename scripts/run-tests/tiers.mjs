@@ -30,7 +30,7 @@ export const CORE = [
   'cluster/nodes/rolling-upgrade',
   'cluster/disk/durability',
   'cluster/nodes/broker-cluster',
-  'cluster/nodes/roles.',
+  'cluster/nodes/role-layouts',
   'cluster/operation/rights',
   'cluster/operation/security',
   'cluster/operation/console.',
@@ -39,8 +39,14 @@ export const CORE = [
   'sim/cluster/cluster-smoke',
 ]
 
-/** Files that measure memory run alone, because garbage collection falls behind on a busy machine. */
-export const EXCLUSIVE = ['cluster/clients/memory', 'cluster/clients/slow-subscribers']
+/** Files that run alone: they measure memory, or keep eight nodes busy. */
+export const EXCLUSIVE = [
+  'cluster/clients/memory',
+  'cluster/clients/slow-subscribers',
+  'cluster/install/compose-split',
+  'cluster/install/kubernetes-split',
+  'cluster/nodes/split-',
+]
 
 export const isIn = (prefixes, source) => prefixes.some((prefix) => source.startsWith(`test/${prefix}`))
 

@@ -7,8 +7,11 @@ const LINES_PER_NODE = 20
 const nodes: { readonly name: string; readonly read: () => string }[] = []
 
 export function rememberLog(name: string, read: () => string): void {
-  // The runner sends SIGTERM to a file that has exceeded its time.
-  if (nodes.length === 0) process.once('SIGTERM', () => process.stderr.write(nodeLogs(), () => process.exit(1)))
+  if (nodes.length === 0) {
+    // The runner sends SIGTERM to a file that has exceeded its time.
+    process.once('SIGTERM', () => process.exit(1))
+    process.once('exit', (code) => code !== 0 && process.stderr.write(nodeLogs()))
+  }
   if (nodes.push({ name, read }) > NODES_MAX) nodes.shift()
 }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import mqtt, { type MqttClient } from 'mqtt'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import { CONFLUENT_PROGRAM, type Line, PARTITIONS, PYTHON, SteadyClients } from '../kafka/steady-clients.ts'
 import type { TestLife } from '../server-process.ts'
 import { ENGINES, META_NODES, type SplitBroker, startSplitCluster } from './split-cluster.ts'
@@ -48,7 +48,8 @@ class Flow {
   async start(publisher: MqttClient, subscriber: MqttClient): Promise<void> {
     const { topic, qos } = this
     subscriber.on('message', (_, payload) => this.received.push(Number(payload)))
-    await subscriber.subscribeAsync(topic, { qos })
+    // MQTT.js repeats a PUBLISH after a reconnect, but not a SUBSCRIBE.
+    await until(() => subscriber.connected && subscriber.subscribeAsync(topic, { qos }).catch(() => false))
     const publish = (): void => {
       if (this.#isStopped) return
       publisher.publish(topic, String(this.sent++), { qos }, (error) => {

@@ -40,4 +40,10 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasKafka: true,
     hasArchives: true,
   },
+  {
+    commit: '7a12ec7534bd741f11351ea17c47774e365f9b8f',
+    reason: 'Format 3: recorded roles, the cluster identity and disk evidence, rejoins and assigned engine ids.',
+    hasKafka: true,
+    hasArchives: true,
+  },
 ]
