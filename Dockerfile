@@ -19,7 +19,7 @@ COPY --from=build /app/dist/roles ./dist/roles
 COPY --from=build /app/dist/src ./dist/src
 COPY --from=build /app/dist/console ./dist/console
 COPY --from=build /app/dist/program ./dist/program
-COPY --from=build /app/scripts/container-health.mjs ./
+COPY --from=build /app/scripts/container-health.mjs /app/scripts/container-engine.sh ./
 # /secret is for nodes of a cluster, which share a volume there; see docker-compose.cluster.yml. Volumes take its owner over while it is empty.
 RUN install -d -o node -g node /data /secret
 USER node

@@ -2,19 +2,13 @@
 #
 #   docker compose -f docker-compose.split.yml up --build -d --scale engine=4 --scale broker=3
 #
-# Drain and remove an engine before you scale down (docs/containers.md).
-# Pause the cluster with `stop`. After `down`, the next `up` starts an EMPTY cluster: see the volume /data below.
+# Drain an engine before you scale down (docs/containers.md). The data survives `down`; `down --volumes` deletes it.
 name: robustmq-split
 
 x-node: &node
   build: .
   # Whichever node starts first generates the cluster secret in the shared volume.
   command: ["--create-secret"]
-  volumes:
-    # Only an anonymous volume is private to each replica. It survives restarts and upgrades, but `down` detaches it.
-    # The meta nodes have the same kind, because metadata that outlived all engines would wait for them for ever.
-    - /data
-    - secret:/secret
   healthcheck:
     test: ["CMD", "node", "container-health.mjs"]
     interval: 15s
@@ -37,6 +31,9 @@ services:
       ROBUSTMQ_ROLES: meta
       ROBUSTMQ_NODE_ID: "1"
       ROBUSTMQ_NODE_IP: meta1
+    volumes:
+      - meta1:/data
+      - secret:/secret
 
   meta2:
     <<: *node
@@ -45,6 +42,9 @@ services:
       ROBUSTMQ_ROLES: meta
       ROBUSTMQ_NODE_ID: "2"
       ROBUSTMQ_NODE_IP: meta2
+    volumes:
+      - meta2:/data
+      - secret:/secret
 
   meta3:
     <<: *node
@@ -53,14 +53,23 @@ services:
       ROBUSTMQ_ROLES: meta
       ROBUSTMQ_NODE_ID: "3"
       ROBUSTMQ_NODE_IP: meta3
+    volumes:
+      - meta3:/data
+      - secret:/secret
 
   engine:
     <<: *node
     deploy:
       replicas: 3
+    # Each replica locks one of /data/1, /data/2, ... and makes ROBUSTMQ_DATA_PATH a link to it.
+    entrypoint: ["sh", "container-engine.sh", "/data", "node", "dist/roles/robustmq.cjs", "--config", "config.toml"]
     environment:
       <<: *environment
       ROBUSTMQ_ROLES: engine
+      ROBUSTMQ_DATA_PATH: /home/node/data
+    volumes:
+      - engines:/data
+      - secret:/secret
 
   broker:
     <<: *node
@@ -78,4 +87,8 @@ services:
       - secret:/secret
 
 volumes:
+  meta1:
+  meta2:
+  meta3:
+  engines:
   secret:

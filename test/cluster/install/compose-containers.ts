@@ -2,7 +2,7 @@
 // Runs the services of a Compose file as processes. The replicas of a service are named SERVICE-1, SERVICE-2 and so on.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
 import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
@@ -12,10 +12,18 @@ import { runOn } from './stored-messages.ts'
 
 const repositoryFile = (name: string): string => fileURLToPath(new URL(`../../../../${name}`, import.meta.url))
 
+/** `/app/config.toml` of the image. */
+export const IMAGE_CONFIG = repositoryFile('config.toml')
+
+/** Stands for the writable layer of a container, which survives a restart but not a removal. */
+const HOME = '/home/node'
+
 interface Service {
+  /** A shell script of the image, which wraps the node. */
+  readonly entrypoint?: readonly [shell: string, script: string, volume: string, ...node: string[]]
   readonly command?: readonly string[]
   readonly environment: Readonly<Record<string, string>>
-  /** 'volume:/path', or '/path' for an anonymous volume. */
+  /** 'volume:/path' */
   readonly volumes: readonly string[]
   /** '/path:options' */
   readonly tmpfs?: readonly string[]
@@ -43,17 +51,25 @@ export class Containers {
   }
 
   async start(name: string): Promise<ServerProcess> {
-    const { command = [] } = this.#serviceOf(name)
+    const { command = [], entrypoint } = this.#serviceOf(name)
+    const wrapper = entrypoint ? [entrypoint[0], repositoryFile(`scripts/${entrypoint[1]}`), this.#hostPath(name, entrypoint[2])] : []
+    const config = entrypoint?.includes('--config') ? ['--config', IMAGE_CONFIG] : []
     const environment = this.#environment(name)
     const process = await ServerProcess.spawn({
       directory: this.dataOf(name),
       environment,
-      options: command,
-      prefix: this.#hosts.commandOn(name),
+      options: [...config, ...command],
+      prefix: [...this.#hosts.commandOn(name), ...wrapper],
       context: this.#context,
     })
     this.#processes.set(name, process)
     return process
+  }
+
+  /** Stops a container and deletes all its files but those in named volumes, as `down` and a scale-down do. */
+  async remove(name: string): Promise<void> {
+    await this.process(name).stop()
+    rmSync(`${this.#directory}/containers/${name}`, { recursive: true })
   }
 
   /** Runs the health check of the image on the host of a service. Throws when the node is not healthy. */
@@ -76,7 +92,10 @@ export class Containers {
 
   /** Runs `robustmq` as `docker compose exec` would. */
   exec(name: string, words: readonly string[]): Promise<string> {
-    return runOn(this.#hosts.commandOn(name), words, this.#environment(name))
+    return runOn(this.#hosts.commandOn(name), words, {
+      ...this.#environment(name),
+      ROBUSTMQ_HTTP_PORT: String(this.process(name).httpPort),
+    })
   }
 
   #serviceOf(name: string): Service {
@@ -85,18 +104,17 @@ export class Containers {
 
   /** With the volumes in a directory of the test. */
   #environment(name: string): Readonly<Record<string, string>> {
-    const { environment, volumes, tmpfs = [] } = this.#serviceOf(name)
-    const isNamed = (volume: string): boolean => volume.includes(':')
-    const own = [...tmpfs, ...volumes.filter((volume) => !isNamed(volume))].map(
-      (place) => [`${name}${place.split(':')[0]}`, place.split(':')[0]] as [string, string],
-    )
-    const places = [...volumes.filter(isNamed).map((volume) => volume.split(':') as [string, string]), ...own]
-    for (const [volume] of places) mkdirSync(`${this.#directory}/${volume}`, { recursive: true })
-    const inVolume = (value: string): string => {
-      const place = places.find(([, path]) => value === path || value.startsWith(`${path}/`))
-      return place === undefined ? value : `${this.#directory}/${place[0]}${value.slice(place[1].length)}`
-    }
-    const all = Object.entries({ ...IMAGE_ENVIRONMENT, ...environment })
-    return Object.fromEntries(all.map(([variable, value]) => [variable, inVolume(value as string)]))
+    const all = Object.entries({ ...IMAGE_ENVIRONMENT, ...this.#serviceOf(name).environment })
+    return Object.fromEntries(all.map(([variable, value]) => [variable, this.#hostPath(name, value)]))
+  }
+
+  /** Maps a path in a container to the test's directory. Any other value is returned as it is. */
+  #hostPath(name: string, value: string): string {
+    const { volumes, tmpfs = [] } = this.#serviceOf(name)
+    const own = [HOME, ...tmpfs.map((mount) => mount.split(':')[0])].map((path) => `containers/${name}${path}:${path}`)
+    const mounts = [...volumes, ...own].map((mount) => mount.split(':') as [string, string])
+    for (const [source] of mounts) mkdirSync(`${this.#directory}/${source}`, { recursive: true })
+    const mount = mounts.find(([, path]) => value === path || value.startsWith(`${path}/`))
+    return mount === undefined ? value : `${this.#directory}/${mount[0]}${value.slice(mount[1].length)}`
   }
 }
