@@ -11,4 +11,4 @@ export const leavingOf = (removed: number): string =>
   `node ${removed} was removed from the cluster. Its data is of no more use. ` +
   (isAssignedEngine(removed)
     ? 'To let this machine join as a new engine, start it with an empty data_path'
-    : `To readmit it, run on a member: robustmq ctl cluster add ${removed} HOST:PORT --config FILE, and start node ${removed} again`)
+    : `To readmit it, run on a member: robustmq ctl cluster add ${removed} HOST:PORT --config FILE, and start node ${removed} with an empty data_path`)
