@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The areas of the full test tier: the programs that each needs, and the commands that it runs.
 import { randomInt } from 'node:crypto'
+import { availableParallelism } from 'node:os'
 
 const MQTT_CLIENTS = ['mosquitto', 'mosquitto-clients', 'python3-paho-mqtt']
 const KAFKA_CLIENTS = ['kcat', 'python3-kafka', 'python3-confluent-kafka', 'python3-snappy', 'python3-lz4', 'python3-zstandard']
@@ -16,13 +17,19 @@ const files = (area) => tests('--area', area)
 const simulator = (...words) => ({ command: ['dist/test/sim/main.js', ...words] })
 const onNode = (node, ...parts) => ({ ...tests('--all', 'unit/runtime', 'unit/roles', 'smoke/', 'installed-package', ...parts), node })
 
+function conformance(layout, coresPerCluster) {
+  const concurrency = Math.max(1, Math.floor(availableParallelism() / coresPerCluster))
+  return { ...tests('--only', 'conformance', '--concurrency', String(concurrency)), env: { TEST_NODES: layout } }
+}
+
 /** A step is `{ command, env?, node? }`: arguments for Node.js, added environment variables, and another version of Node.js. */
 export const FULL_AREAS = {
   quick: { debian: ['openssl'], steps: [{ ...files('quick'), env: { FUZZ_SECONDS: '30' } }] },
   simulator: { steps: [files('simulator')] },
   seeds: { steps: [simulator('--seeds', '100', '--from', SEED)] },
   mutants: { steps: [simulator('--mutant-sample', String(DAY))] },
-  conformance: { steps: ['3', 'split'].map((nodes) => ({ ...tests('--only', 'conformance'), env: { TEST_NODES: nodes } })) },
+  conformance: { steps: [conformance('3', 1)] },
+  'split-conformance': { steps: [conformance('split', 2)] },
   clients: { debian: [...CLIENTS, 'haproxy'], steps: [files('clients')] },
   disk: { debian: [...CLIENTS, 'gcc', 'libc6-dev', 'e2fsprogs'], steps: [files('disk')] },
   upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
