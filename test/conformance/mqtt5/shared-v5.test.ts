@@ -8,9 +8,6 @@ import { type Packet, type Publish, propertyOf } from '../harness/decode.ts'
 import { encodeAck, OPTION, type Properties } from '../harness/wire.ts'
 
 const broker = new Broker(5, ['mqtt.shared_redelivery_after=never'])
-const impatient = new Broker(5, ['mqtt.shared_redelivery_after=0s'])
-const sticky = new Broker(5, ['mqtt.shared_redelivery_after=1s', 'mqtt.shared_policy=sticky'])
-const without = new Broker(5, ['mqtt.shared_available=false'])
 
 const LASTING: Properties = [['sessionExpiry', 600]]
 
@@ -31,6 +28,8 @@ async function publishAll(publisher: Client, topic: string, count: number, qos =
 }
 
 suite('names', { concurrency: true }, () => {
+  const without = new Broker(5, ['mqtt.shared_available=false'])
+
   test('MQTT-4.8.2-1 MQTT-4.8.2-2 a name without a group, without a filter, or with a wildcard for a group is refused', async () => {
     const client = await broker.client()
     for (const name of ['$share/x', '$share/', '$share//t', '$share/g/', '$share/+/t', '$share/g/$share/h/t']) {
@@ -180,6 +179,8 @@ suite('who gets a message', { concurrency: true }, () => {
 })
 
 suite('settings', { concurrency: true }, () => {
+  const sticky = new Broker(5, ['mqtt.shared_redelivery_after=1s', 'mqtt.shared_policy=sticky'])
+
   test('mqtt.shared_policy decides who is asked first', async () => {
     const topic = sticky.name()
     const members = [await member(`$share/g/${topic}`, 1, sticky), await member(`$share/g/${topic}`, 1, sticky)] as const
@@ -208,6 +209,8 @@ suite('settings', { concurrency: true }, () => {
 })
 
 suite('who gets it when a member goes', { concurrency: true }, () => {
+  const impatient = new Broker(5, ['mqtt.shared_redelivery_after=0s'])
+
   test('4.8.2 QoS 1 messages of a session that ends go to another member, in order and before anything new', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
