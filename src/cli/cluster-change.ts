@@ -237,7 +237,7 @@ export class ClusterChange {
 
   /** Demotes the node in the groups of the metadata, waits until `awaitedLogs` gives none, and removes it. */
   async #leaveGroups(node: NodeId, awaitedLogs: (picture: ClusterPicture) => readonly GroupPicture[]): Promise<void> {
-    // That of the metadata comes last: logs follow it, and its members are those who are told of addresses.
+    // The root metadata group comes last: logs follow its membership, and only its members receive address updates.
     await this.#inGroups(
       (picture) => [...changedGroups(picture).filter(({ voters }) => voters.includes(node))].reverse().concat(awaitedLogs(picture)),
       async (group, picture) => {

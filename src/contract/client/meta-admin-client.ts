@@ -38,7 +38,7 @@ export interface NodeHealth {
 }
 
 export interface MetaMembers {
-  /** Of the node that answers. Absent from earlier releases. */
+  /** Describes the answering node. Absent from earlier releases. */
   readonly health?: NodeHealth
   /** The version that the whole cluster runs at. */
   readonly clusterVersion: number

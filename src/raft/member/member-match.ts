@@ -24,7 +24,7 @@ export interface GroupPlaces {
   /** Those who are to have all that the state machines keep, and those for whom the newest is enough. Without these lists all have everything. */
   readonly keepers?: readonly NodeId[]
   readonly others?: readonly NodeId[]
-  /** Those of `others` that will never be needed as full replicas, and so get no grace period. */
+  /** The nodes in `others` that will never be needed as full replicas, and so get no grace period. */
   readonly alwaysPartial?: readonly NodeId[]
 }
 

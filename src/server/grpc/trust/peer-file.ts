@@ -36,7 +36,7 @@ export class PeerFile implements KnownPeers {
    * one more than at the last start where the clock has gone back.
    */
   readonly bootEpoch: number
-  /** Of a readmitted node: the commit index of each Raft group after its previous disk was removed from it. */
+  /** For a readmitted node, the commit index of each Raft group after its previous disk was removed from it. */
   readonly rejoinIndexes: ReadonlyMap<number, number>
   readonly #disk: Disk
   readonly #records = new Map<NodeId, PeerRecord>()
