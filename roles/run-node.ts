@@ -86,7 +86,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
   try {
     await yieldToRecovery({ ...early, crash }, given)
     const files = new NodeFileReader()
-    const identified = await withAssignedId(files, given)
+    const identified = await withAssignedId(files, given, { mayListen: true })
     await takeSecret({ ...early, files }, identified.config)
     const runtime = worker?.runtime ?? (await readRuntimeValues(files, dataPath))
     const read = (values: RuntimeValues): Promise<ConfigReading> => readAgain(early.clock, reloader.running, values)

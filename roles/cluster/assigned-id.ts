@@ -9,19 +9,20 @@ import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
-import { reachesListener } from '#runtime'
+import { isForwardedTo, reachesListener } from '#runtime'
 import { IDENTITY_FILE } from './identity.ts'
 import { identityOf } from './shared-numbers.ts'
 
 /**
  * For an engine without `node_id`: the configuration with the id in its data or, before the first start, with the placeholder
- * ASSIGNED_ENGINES_FROM. Any other configuration is returned as it is.
+ * ASSIGNED_ENGINES_FROM. Any other configuration is returned as it is. Only a starting node passes `mayListen`, since the probe for
+ * address translation opens the gRPC port.
  */
-export async function withAssignedId(files: FileReader, loaded: LoadedConfig): Promise<LoadedConfig> {
+export async function withAssignedId(files: FileReader, loaded: LoadedConfig, { mayListen = false } = {}): Promise<LoadedConfig> {
   const { config, settings } = loaded
   if (!mayBeAssignedId(config, (path) => settings.get(path)?.source.kind !== 'default')) return loaded
   const hasData = (await files.stamp(`${config.dataPath}/${IDENTITY_FILE}`)) !== undefined
-  if (!hasData && (await meansDefaultId(config))) return loaded
+  if (!hasData && (await meansDefaultId(config, mayListen))) return loaded
   const node = hasData ? Number((await identityOf(files, config.dataPath))?.settings.get('node_id')) : ASSIGNED_ENGINES_FROM
   return isAssignedEngine(node) ? withMembership(loaded, node, config.nodeIp) : loaded
 }
@@ -42,8 +43,9 @@ export function withMembership(loaded: LoadedConfig, node: number, nodeIp: strin
 }
 
 /** An engine is node 1 by default when `meta_addrs` gives that id its own address, or when it waits for `ctl cluster add 1`. */
-async function meansDefaultId({ nodeId, nodeIp, grpcPort, metaAddrs, join, cluster }: Config): Promise<boolean> {
+async function meansDefaultId({ nodeId, nodeIp, grpcPort, metaAddrs, join, cluster }: Config, mayListen: boolean): Promise<boolean> {
   const address = metaAddrs.find(({ node }) => node === nodeId)?.address
   if (address === undefined) return join && cluster.joinToken === ''
-  return portOf(address) === grpcPort && (await reachesListener(hostOf(address), nodeIp))
+  if (portOf(address) === grpcPort && (await reachesListener(hostOf(address), nodeIp))) return true
+  return mayListen && (await isForwardedTo(address, nodeIp, grpcPort))
 }

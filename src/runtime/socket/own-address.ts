@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which address of this machine another one sees.
+import { randomUUID } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
-import { connect } from 'node:net'
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { isWildcard } from '#base/address'
+import { hostOf, isWildcard, portOf } from '#base/address'
 
 const ATTEMPT_MS = 3_000
+const PROBE_MS = 1_000
 
 /** The address from which this machine reaches that one; undefined when it does not. */
 export function ownAddressTowards(host: string, port: number): Promise<string | undefined> {
@@ -27,6 +30,23 @@ export async function reachesListener(host: string, bound: string): Promise<bool
   if (host === bound || host.startsWith(`${bound}.`)) return true
   const own = isWildcard(bound) ? Object.values(networkInterfaces()).flat() : await addressesOf(bound)
   return (await addressesOf(host)).some(({ address }) => own.some((local) => local?.address === address))
+}
+
+/** Whether `address` is forwarded to this local port, as by NAT or a container's port mapping. Occupies the port for up to a second. */
+export async function isForwardedTo(address: string, host: string, port: number): Promise<boolean> {
+  const token = randomUUID()
+  const signal = AbortSignal.timeout(PROBE_MS)
+  const server = createServer((socket) => socket.on('error', () => socket.destroy()).end(token, () => socket.destroy()))
+  try {
+    await once(server.listen(port, host), 'listening')
+    for await (const reply of connect({ host: hostOf(address), port: portOf(address), signal })) return String(reply) === token
+    return false
+  } catch {
+    // Nobody replied, or the port is taken, which the node reports when it opens its listener.
+    return false
+  } finally {
+    await new Promise((resolve) => server.close(resolve))
+  }
 }
 
 /** Empty for a name that does not resolve. */

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which configurations leave the node id to the cluster, and which keep the default of 1.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { ASSIGNED_ENGINES_FROM } from '#base/broker-node'
 import { loadConfig } from '#base/config/load'
 import { NodeFileReader } from '#runtime'
 import { withAssignedId } from '../../../roles/cluster/assigned-id.ts'
 import { encodeIdentity } from '../../../roles/cluster/identity.ts'
-import { temporaryDirectory } from '../../cluster/server-process.ts'
+import { freePort, temporaryDirectory } from '../../cluster/server-process.ts'
 
 const OTHER = 'meta_addrs=1=127.0.0.2:1228'
 
@@ -36,4 +38,17 @@ for (const [name, settings, expected, stored] of CASES)
     const loaded = loadConfig({ settings: ['roles=engine', `data_path=${directory}`, 'cluster.secret=a_secret_of_this_test', ...settings] })
     assert.ok(loaded.kind === 'loaded', JSON.stringify(loaded))
     assert.equal((await withAssignedId(new NodeFileReader(), loaded)).config.nodeId, expected)
+  })
+
+for (const isForwarded of [true, false])
+  test(`an engine detects that the address of node 1 ${isForwarded ? 'is forwarded to it' : 'belongs to another server'}`, async (context) => {
+    const port = await freePort()
+    const front = createServer((socket) => (isForwarded ? connect(port, '127.0.0.1').pipe(socket) : socket.end('hello')))
+    await once(front.listen(0, '127.0.0.1'), 'listening')
+    context.after(() => front.close())
+    const addresses = [`grpc_port=${port}`, `meta_addrs=1=127.0.0.1:${(front.address() as AddressInfo).port}`]
+    const loaded = loadConfig({ settings: ['roles=engine', `data_path=${temporaryDirectory(context)}`, ...addresses] })
+    assert.ok(loaded.kind === 'loaded', JSON.stringify(loaded))
+    const { config } = await withAssignedId(new NodeFileReader(), loaded, { mayListen: true })
+    assert.equal(config.nodeId, isForwarded ? 1 : ASSIGNED_ENGINES_FROM)
   })
