@@ -161,7 +161,18 @@ export class RecordBatch {
     return new RecordBatch(bytes, parseTopics(bytes))
   }
 
-  /** The same without the CRC: of bytes that another checksum has just vouched for. */
+  /** `parse` for a batch that a peer wants appended. Also checks every record: a malformed one would stop each replica that applies it. */
+  static parseForAppend(bytes: Buffer): RecordBatch {
+    const batch = RecordBatch.parse(bytes)
+    try {
+      checkRecords(batch)
+    } catch (error) {
+      throw error instanceof RangeError ? damaged('the fields of a record run past the end of the batch') : error
+    }
+    return batch
+  }
+
+  /** `parse` without the CRC: of bytes that another checksum has just vouched for. */
   static parseVerified(bytes: Buffer): RecordBatch {
     checkHeader(bytes)
     return new RecordBatch(bytes, parseTopics(bytes))
@@ -178,6 +189,19 @@ function checkHeader(bytes: Buffer): void {
   const version = bytes[AT.version]
   if (version !== BATCH_VERSION && version !== PACKED_BATCH_VERSION)
     throw new PlatformError(ERROR_CODES.dataVersion, `record batch format ${version} is none of those that this version reads`)
+}
+
+function checkRecords(batch: RecordBatch): void {
+  const cursor = new RecordCursor()
+  const { view, topics, hasPacked } = batch
+  let count = 0
+  for (cursor.reset(batch); cursor.next(); count += cursor.count) {
+    if (cursor.topic >= topics.length) throw damaged('a record names a topic that the batch lacks')
+    const delta = view.getUint32(cursor.start + 8)
+    if (cursor.count === 0 || delta !== count) throw damaged('the positions of the records are not consecutive')
+    if (!hasPacked && cursor.attributes & ATTRIBUTE.packed) throw damaged('a packed record is in a batch of version 1')
+  }
+  if (count === 0 || count !== batch.recordCount) throw damaged('the record count does not match the records')
 }
 
 function parseTopics(bytes: Buffer): string[] {

@@ -71,7 +71,7 @@ export function decodeRequest(frame: Buffer): AppendRequest {
 
 /** A large one is moved over the header, which leaves the room behind it. A copy would double the buffers that a leader allocates, and so its collections (D-156). */
 function batchIn(frame: Buffer): RecordBatch {
-  const batch = RecordBatch.parse(frame.subarray(REQUEST_HEADER_BYTES))
+  const batch = RecordBatch.parseForAppend(frame.subarray(REQUEST_HEADER_BYTES))
   const { length } = batch.bytes
   if (length < MOVED_BYTES_MIN) return batch.copy(ENTRY_ROOM_BYTES)
   return new RecordBatch(frame.copyWithin(0, REQUEST_HEADER_BYTES).subarray(0, length), batch.topics, REQUEST_HEADER_BYTES)

@@ -97,7 +97,7 @@ export function decodePassed(frame: Buffer): Passed {
   const number = frame.readUInt32BE(1)
   if (frame[0] === KIND.wanted) return { kind: 'wanted', change: number }
   if (frame[0] !== KIND.batch) throw damaged()
-  const batch = RecordBatch.parse(frame.subarray(HEADER_BYTES))
+  const batch = RecordBatch.parseForAppend(frame.subarray(HEADER_BYTES))
   return { kind: 'batch', log: number, batch: batch.qosMax > 0 ? batch.copy() : batch }
 }
 

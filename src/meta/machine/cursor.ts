@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cursors of sessions: one key for each log, and one for who holds them. A holder with a lower epoch than the last one is too late (Q9).
 import { assertNever } from '#base/assert'
-import { type CursorHolder, decodeHolder, encodeHolder, epochOfHolder, holderLists } from '../codec/cursor-codec.ts'
+import { type CursorHolder, decodeCursor, decodeHolder, encodeHolder, epochOfHolder, holderLists } from '../codec/cursor-codec.ts'
 import { type GroupKeys, logBytes } from '../codec/key.ts'
 import { COMMAND } from '../command/command.ts'
 import { type ClaimCommand, type CursorCommand, decodeCursorCommand, type SaveCommand } from '../command/cursor-command.ts'
@@ -17,6 +17,11 @@ export class CursorMachine implements Machine<CursorCommand> {
 
   decode(type: number, body: Buffer): CursorCommand {
     return decodeCursorCommand(type, body)
+  }
+
+  validate(command: CursorCommand): void {
+    if (command.kind !== 'save') return
+    for (const { cursors } of command.saves) for (const { value } of cursors) decodeCursor(value)
   }
 
   declareReads(command: CursorCommand, reads: ReadSet): void {

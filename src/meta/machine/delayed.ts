@@ -4,7 +4,7 @@
 import { assertNever } from '#base/assert'
 import type { DelayedKey } from '#contract/client/delayed-client'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
-import { decodeDelayedKey, encodeDelayedKey } from '../codec/delayed-codec.ts'
+import { decodeDelayedBody, decodeDelayedHead, decodeDelayedKey, encodeDelayedKey } from '../codec/delayed-codec.ts'
 import { EPOCH_ITEM, type GroupKeys, packetIdBytes } from '../codec/key.ts'
 import { COMMAND } from '../command/command.ts'
 import { type DelayedCommand, decodeDelayedCommand, type PutCommand } from '../command/delayed-command.ts'
@@ -25,6 +25,12 @@ export class DelayedMachine implements Machine<DelayedCommand> {
 
   decode(type: number, body: Buffer): DelayedCommand {
     return decodeDelayedCommand(type, body)
+  }
+
+  validate(command: DelayedCommand): void {
+    if (command.kind !== 'put') return
+    decodeDelayedHead(command.head)
+    decodeDelayedBody(command.body)
   }
 
   declareReads(command: DelayedCommand, reads: ReadSet): void {

@@ -7,7 +7,7 @@
 import { assertNever } from '#base/assert'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'
-import { decodeHead, encodeHead, type RetainedHead } from '../codec/retained-codec.ts'
+import { decodeBody, decodeHead, encodeHead, type RetainedHead } from '../codec/retained-codec.ts'
 import { COMMAND } from '../command/command.ts'
 import { decodeRetainedCommand, type EncodedWrite, type RetainedCommand, type RetainedReply } from '../command/retained-command.ts'
 import type { Machine, ReadSet, StateView } from './state-machine.ts'
@@ -24,6 +24,11 @@ export class RetainedMachine implements Machine<RetainedCommand> {
 
   decode(type: number, body: Buffer): RetainedCommand {
     return decodeRetainedCommand(type, body)
+  }
+
+  validate(command: RetainedCommand): void {
+    if (command.kind !== 'retain') return
+    for (const { topic, body } of command.writes) if (body !== undefined) decodeBody(topic, body)
   }
 
   declareReads(command: RetainedCommand, reads: ReadSet): void {

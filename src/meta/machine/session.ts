@@ -9,7 +9,15 @@ import type { ForeignSession } from '#contract/client/meta-client'
 import { EXPIRY_NEVER, type SessionUser } from '#contract/record/session'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'
-import { decodeSession, decodeWill, encodeSession, type StoredOwedWill, type StoredSession, uidOfOpening } from '../codec/session-codec.ts'
+import {
+  decodeSession,
+  decodeSubscription,
+  decodeWill,
+  encodeSession,
+  type StoredOwedWill,
+  type StoredSession,
+  uidOfOpening,
+} from '../codec/session-codec.ts'
 import { COMMAND } from '../command/command.ts'
 import {
   type CloseCommand,
@@ -57,6 +65,7 @@ export class SessionMachine implements Machine<SessionCommand> {
 
   validate(command: SessionCommand): void {
     if (command.kind === 'open' && command.will !== undefined) decodeWill(command.will)
+    if (command.kind === 'subscribe') for (const { value } of command.subscriptions) decodeSubscription(value)
   }
 
   declareReads(command: SessionCommand, reads: ReadSet): void {

@@ -5,6 +5,7 @@ import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import { nodeInCharge } from '#base/rendezvous'
+import { isCount, isString, objectOf, optional } from '#base/text/json-shape'
 import type { PartOfNodes } from '#contract/client/cluster/every-node'
 import type { KafkaContext } from '../context.ts'
 import type { Caller } from '../service.ts'
@@ -17,6 +18,9 @@ interface Greeting {
   /** Absent while the node takes no Kafka clients. */
   readonly endpoints?: Endpoints | undefined
 }
+
+const isEndpoint = optional(objectOf({ host: optional(isString), port: (port) => isCount(port) && (port as number) <= 0xffff }))
+const isGreeting = objectOf({ node: isCount, endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })) })
 
 type Greetings = { greet(greeting: Greeting): Promise<Greeting> }
 
@@ -68,7 +72,9 @@ export class LiveBrokers implements Brokers, Component {
     this.#live = [this.self]
     this.#serves = servesKafka(context)
     this.#own = endpointsOf(context.config(), 'self')
-    const greet = async ({ node, endpoints }: Greeting): Promise<Greeting> => {
+    const greet = async (greeting: Greeting): Promise<Greeting> => {
+      if (!isGreeting(greeting)) return this.#greeting
+      const { node, endpoints } = greeting
       if (node !== this.self) this.#peers.set(node, { endpoints, round: this.#round })
       this.#update()
       return this.#greeting
@@ -167,6 +173,7 @@ export class LiveBrokers implements Brokers, Component {
     const round = ++this.#round
     const replies = await this.#others?.all('greet', [this.#greeting], { withinMs: REPLY_MS }).catch(ignoreFailure)
     for (const { node, value } of replies?.answers ?? []) {
+      if (!isGreeting(value)) continue
       // What the peer has said by itself since the round began is newer.
       if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { endpoints: value.endpoints, round })
     }

@@ -8,7 +8,7 @@ import { it } from 'node:test'
 import { asOneBuffer } from '#base/binary/gathered'
 import { ERROR_CODES } from '#base/error-code'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import type { RecordBatch } from '#contract/record/record-batch'
+import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
 import { CONFLICTING_ENTRY, type Entry, encodePairs } from '#raft'
 import { decodeAnswers, decodeRequest, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
 import { decodeFences } from '../../../../src/engine/cluster/fences.ts'
@@ -36,6 +36,16 @@ it('numbers beyond the safe integers are refused when they are decoded', () => {
   }
   assert.throws(() => decodeAnswers(Buffer.alloc(21).fill(0xff, 13)), DAMAGED)
   assert.throws(() => decodeFences(Buffer.alloc(16, 0xff)), DAMAGED)
+})
+
+it('a batch with a valid checksum and a malformed record is refused', () => {
+  const fields = { length: 3, topic: 5, attributes: 7, positionDelta: 11 }
+  for (const [name, at] of Object.entries(fields)) {
+    const { bytes, topics } = batchAt(0)
+    bytes[BATCH_HEADER_BYTES + at] = 0xff
+    const resealed = new RecordBatch(bytes, topics, 0, false).seal()
+    assert.throws(() => decodeRequest(asOneBuffer(encodeRequest(3, { boot: 4, number: 6, lowest: 5 }, resealed))), DAMAGED, name)
+  }
 })
 
 it('JSON of the wrong shape is refused', () => {
