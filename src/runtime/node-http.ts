@@ -10,20 +10,24 @@ interface HttpLimits {
   readonly connectionsMax: number
   /** The rest of a longer answer is not read. */
   readonly answerBytesMax: number
+  /** The trusted certificate authority in PEM; by default those that Node.js trusts. */
+  readonly ca?: string | undefined
 }
 
 const LIMITS: HttpLimits = Object.freeze({ connectionsMax: 4, answerBytesMax: 64 * 1024 })
+/** Idle connections are closed before a NAT or load balancer drops them silently, or earlier if the server's Keep-Alive header says so. */
+const IDLE_MS = 30_000
 
 export class NodeHttp implements HttpClient {
   readonly #answerBytesMax: number
   readonly #plain: PlainAgent
   readonly #tls: TlsAgent
 
-  constructor({ connectionsMax, answerBytesMax }: HttpLimits = LIMITS) {
-    const pool = { keepAlive: true, maxSockets: connectionsMax }
+  constructor({ connectionsMax, answerBytesMax, ca }: HttpLimits = LIMITS) {
+    const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: IDLE_MS }
     this.#answerBytesMax = answerBytesMax
     this.#plain = new PlainAgent(pool)
-    this.#tls = new TlsAgent(pool)
+    this.#tls = new TlsAgent({ ...pool, ca })
   }
 
   send({ method, url, headers, body, timeoutMs }: HttpRequest): Promise<HttpOutcome> {
@@ -43,7 +47,7 @@ export class NodeHttp implements HttpClient {
         let size = 0
         const finish = (): void => {
           const text = Buffer.concat(chunks).toString('utf8', 0, this.#answerBytesMax)
-          resolve({ kind: 'answered', status, contentType: answered['content-type'] ?? '', body: text })
+          resolve({ kind: 'answered', status, contentType: answered['content-type'] ?? '', headers: answered, body: text })
         }
         response.on('data', (chunk: Buffer) => {
           chunks.push(chunk)

@@ -18,8 +18,17 @@ export interface AdminRequest extends Pick<HttpRequest, 'method' | 'url' | 'head
   readonly onEvents?: ((text: string) => void) | undefined
 }
 
+export interface HttpAnswer {
+  readonly kind: 'answered'
+  readonly status: number
+  readonly contentType: string
+  /** By name in lower case. */
+  readonly headers?: Readonly<Record<string, string | readonly string[] | undefined>>
+  readonly body: string
+}
+
 export type HttpOutcome =
-  | { readonly kind: 'answered'; readonly status: number; readonly contentType: string; readonly body: string }
+  | HttpAnswer
   /** `reason` is the code of the system or of the parser: ECONNREFUSED, ETIMEDOUT, HPE_INVALID_CONSTANT. */
   | { readonly kind: 'failed'; readonly reason: string }
 
