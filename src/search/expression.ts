@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Expressions over a message, in the Common Expression Language: payload.temp > 30 && topic.startsWith('plant/'). What one costs is bounded, whatever the message holds.
+import { withDoubles } from '#base/value/value'
 import type { ASTNode, Compiled, Environment } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -37,7 +38,7 @@ const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
 const VARIABLES: readonly (readonly [name: string, type: string, read: (message: ExpressionInput) => unknown])[] = [
   ['id', 'string', ({ id }) => id],
   ['topic', 'string', ({ topic }) => topic],
-  ['payload', 'dyn', (message) => message.json ?? payloadOf(message)],
+  ['payload', 'dyn', (message) => withDoubles(message.json) ?? payloadOf(message)],
   ['properties', 'map', ({ properties }) => Object.fromEntries(properties.userProperties ?? [])],
   ['timestamp', 'double', ({ timeMs }) => timeMs],
   ['qos', 'int', ({ qos }) => BigInt(qos)],

@@ -3,7 +3,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { parseJson } from '#base/text/json'
+import { stringifyValue, valueOrUndefined } from '#base/value/json'
 import { matches } from '#base/topic-filter'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
@@ -188,7 +188,7 @@ function nest(table: ConnectorTable): ConnectorTable {
 }
 
 function sampleOf(topic: string, payload: Buffer, timeMs: number): SinkRecord {
-  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: parseJson(payload), fields: {} }
+  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: valueOrUndefined(payload), fields: {} }
 }
 
 /** What the target would be sent, or what would be published here. */
@@ -200,7 +200,7 @@ function resultOf(definition: Definition, record: SinkRecord): unknown {
 
 /** What a secret was put in for stands in the result as in the table. */
 async function hideSecrets(result: unknown, table: ConnectorTable, secrets: SecretPlaces): Promise<unknown> {
-  let text = JSON.stringify(result)
+  let text = stringifyValue(result)
   for (const reference of new Set(JSON.stringify(table).match(/\$\{(?:env|file):[^{}]*\}/g))) {
     const secret = JSON.stringify(await resolveSecrets(reference, secrets)).slice(1, -1)
     if (secret !== '') text = text.replaceAll(secret, () => reference)

@@ -37,7 +37,7 @@ export interface RunCounters {
 export type PublishMessage = (message: OutgoingMessage, owner: PublishOwner, tag: number) => LogId
 
 export interface RunServices {
-  readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources'>
+  readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
   readonly logger: Logger
   readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'logOf' | 'append' | keyof ShardSequences>
   readonly frame: RecordFrame & { encode: ConstructorParameters<typeof DeadLetters>[3] }
@@ -86,6 +86,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       hashing: ports.hashing,
       logger,
       disk: ports.disk,
+      backends: ports.backends,
       http: (limits) => ports.sources.http(limits),
     })
     this.#close = () => sink.close()

@@ -88,6 +88,7 @@ export class Delivery {
         case 'refused':
           await this.#narrow(records, outcome.reason)
           return
+        case 'suspect':
         case 'blocked':
         case 'retry':
           if (outcome.kind === 'retry' && outcome.taken !== undefined) {
@@ -104,11 +105,11 @@ export class Delivery {
   }
 
   /** Says what is in the way, and waits until the next attempt. */
-  async #wait(outcome: Extract<WriteOutcome, { readonly kind: 'blocked' | 'retry' }>, attempt: number): Promise<void> {
+  async #wait(outcome: Extract<WriteOutcome, { readonly kind: 'suspect' | 'blocked' | 'retry' }>, attempt: number): Promise<void> {
     const isBlocked = outcome.kind === 'blocked'
     this.#parts.standing.failed(isBlocked ? 'blocked' : 'retrying', outcome.reason)
     if (isBlocked) await this.#waits.sleep(BLOCKED_MS)
-    else if (outcome.afterMs === undefined) await this.#waits.backOff(attempt)
+    else if (outcome.kind === 'suspect' || outcome.afterMs === undefined) await this.#waits.backOff(attempt)
     else await this.#waits.sleep(outcome.afterMs)
   }
 
@@ -146,17 +147,17 @@ export class Delivery {
   }
 
   async #settle(records: readonly StoredRecord[], refused: readonly Refusal[] = []): Promise<void> {
-    for (const { index, reason } of refused) {
-      const record = records[index]
-      if (record !== undefined && !(await this.#bury(record, reason))) return
+    for (const refusal of refused) {
+      const record = records[refusal.index]
+      if (record !== undefined && !(await this.#bury(record, refusal))) return
     }
     this.#parts.finished(records)
   }
 
   /** False when it was stopped before the dead letters had the record. */
-  async #bury(record: StoredRecord, reason: string): Promise<boolean> {
-    // Those that were refused before say nothing new.
-    const isNew = record.origin.isReplay !== true
+  async #bury(record: StoredRecord, { reason, isUnsent }: Refusal): Promise<boolean> {
+    // Replayed and unsent records say nothing new about the target.
+    const isNew = record.origin.isReplay !== true && isUnsent !== true
     while (isNew && this.#refused >= REFUSED_MAX && !this.#isStopped) {
       this.#parts.standing.failed('blocked', `the target has refused ${this.#refused} messages and taken none: ${reason}`)
       await this.#waits.sleep(BLOCKED_MS)

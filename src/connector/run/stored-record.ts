@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A record that was read from a log for a connector. It is in memory until the target has it, so its payload is a copy and holds no page of the log.
-import { parseJson } from '#base/text/json'
+import { valueOrUndefined } from '#base/value/json'
+import type { Value } from '#base/value/value'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { SinkRecord } from '../sink/sink.ts'
@@ -42,7 +43,7 @@ export class StoredRecord implements SinkRecord {
   isRefused = false
   readonly #frame: RecordFrame
   readonly #headers: Buffer
-  #json: unknown = UNPARSED
+  #json: Value | undefined | typeof UNPARSED = UNPARSED
 
   constructor(
     frame: RecordFrame,
@@ -72,8 +73,8 @@ export class StoredRecord implements SinkRecord {
     return this.#headers.length === 0 ? NOTHING : this.#frame.decode(this.#headers)
   }
 
-  get json(): unknown {
-    if (this.#json === UNPARSED) this.#json = parseJson(this.payload)
+  get json(): Value | undefined {
+    if (this.#json === UNPARSED) this.#json = valueOrUndefined(this.payload)
     return this.#json
   }
 

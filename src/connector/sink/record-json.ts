@@ -3,6 +3,7 @@
 //
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { RawJson, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from './sink.ts'
 
@@ -20,4 +21,11 @@ export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>
     ...(properties.userProperties && { properties: properties.userProperties }),
     ...fields,
   }
+}
+
+/** `recordJson` in one line. A JSON payload is embedded verbatim but for line breaks, which in valid JSON can only stand between tokens. */
+export function recordJsonText(record: SinkRecord): string {
+  if (record.json === undefined) return stringifyValue(recordJson(record))
+  const payload = new RawJson(trimJson(record.payload.toString()).replaceAll(/[\r\n]+/g, ' '))
+  return stringifyValue({ ...recordJson(record), payload, ...record.fields })
 }

@@ -7,11 +7,13 @@
 //   - A record comes again when its answer was lost, a node has died, or the outcome was 'retry', 'blocked' or 'refused'. It has the same id then.
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
 import type { z } from 'zod'
+import type { Backends } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Hashing } from '#base/port/hashing'
 import type { Logger } from '#base/port/logger'
 import type { ServiceClient, SourceLimits } from '#base/port/source-client'
+import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 
 /** A message on its way to a target. */
@@ -26,7 +28,7 @@ export interface SinkRecord {
   readonly qos: number
   readonly retain: boolean
   /** The payload as JSON, parsed once when it is first asked for; undefined when it is none. */
-  readonly json: unknown
+  readonly json: Value | undefined
   /** What `set` of the connector has computed, by name. */
   readonly fields: Readonly<Record<string, unknown>>
 }
@@ -37,6 +39,8 @@ export interface Refusal {
   readonly index: number
   /** For people: what the target said. */
   readonly reason: string
+  /** The sink could not encode the record, so the target never saw it. */
+  readonly isUnsent?: true
 }
 
 /** The first records of a write, which are safe at the target, except those in `refused`. */
@@ -54,6 +58,8 @@ export type WriteOutcome =
    * alone. Of a single record this means that it is the culprit.
    */
   | { readonly kind: 'refused'; readonly reason: string }
+  /** Unknown: the target answered with an error that may be due to a record, the configuration or an outage. Writing again is harmless. */
+  | { readonly kind: 'suspect'; readonly reason: string }
   /** The set-up: a login, a missing table, a missing package. Nothing is dropped. It is tried again once a minute, and when somebody resumes the connector. */
   | { readonly kind: 'blocked'; readonly reason: string }
   /** Nothing but time: the target is down, busy or out of reach. The same records come again, for as long as it takes, but for those that were `taken` before. */
@@ -83,8 +89,10 @@ export interface SinkServices {
   readonly logger: Logger
   /** The data directory. */
   readonly disk: Disk
+  /** Clients of object storage. The simulator has none. */
+  readonly backends: Backends | undefined
   /** Requests over HTTP, with connections of their own. */
-  http(limits: SourceLimits & { readonly answerBytesMax: number }): ServiceClient
+  http(limits: SourceLimits & { readonly answerBytesMax: number; readonly ca?: string | undefined }): ServiceClient
 }
 
 /** How many records go into one write, when the connector does not say. */
@@ -107,6 +115,8 @@ export interface SinkType<Settings = unknown> {
   readonly schema: z.ZodObject
   /** Keys whose values are shown to nobody, unless they only refer to a secret: `${env:…}`, `${file:…}`. */
   readonly secrets: readonly string[]
+  /** Why settings that the schema accepts can never work; each entry begins with its key. */
+  defects?(settings: Settings): string[]
   batch(settings: Settings): BatchSize
   /** Connects to nothing: `reach` and the first write do. */
   open(settings: Settings, services: SinkServices): Sink

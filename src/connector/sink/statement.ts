@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // SQL with places for values of a record: 'insert into rooms values (${id}, ${payload.temp})'. The values go to the server beside the statement, never as a part of it.
+import { stringifyValue } from '#base/value/json'
 import type { SinkRecord } from './sink.ts'
 import { placeName, TEMPLATE, type Template, valueAt } from './template.ts'
 
@@ -29,7 +30,7 @@ export const boundValues = ({ places }: Template): readonly ((record: SinkRecord
 /** Objects and lists as JSON; null for what the record does not have. */
 export function boundValue(value: unknown): BoundValue {
   if (value === undefined || value === null) return null
-  return typeof value === 'object' && !Buffer.isBuffer(value) ? JSON.stringify(value) : (value as BoundValue)
+  return typeof value === 'object' && !Buffer.isBuffer(value) ? stringifyValue(value) : (value as BoundValue)
 }
 
 /** An insert whose `row` can stand in it many times, with commas between. */

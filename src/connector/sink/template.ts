@@ -7,6 +7,8 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { stringifyValue } from '#base/value/json'
+import { isExactNumber } from '#base/value/value'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from './sink.ts'
 
@@ -103,7 +105,7 @@ export const textOf = (value: unknown): string =>
       : Buffer.isBuffer(value)
         ? value.toString('base64')
         : typeof value === 'object'
-          ? JSON.stringify(value)
+          ? stringifyValue(value)
           : String(value)
 
 /** For messages: as it was written. */
@@ -112,7 +114,7 @@ export const placeName = (place: Place): string => `\${${place.join('.')}}`
 function memberAt(value: unknown, keys: readonly string[]): unknown {
   let found = value
   for (const key of keys) {
-    if (typeof found !== 'object' || found === null || !Object.hasOwn(found, key)) return undefined
+    if (typeof found !== 'object' || found === null || isExactNumber(found) || !Object.hasOwn(found, key)) return undefined
     found = (found as Readonly<Record<string, unknown>>)[key]
   }
   return found

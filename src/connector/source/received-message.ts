@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A message as it has come from another system. Templates and expressions see it like one that was stored here.
-import { parseJson } from '#base/text/json'
+import { valueOrUndefined } from '#base/value/json'
+import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { SinkRecord } from '../sink/sink.ts'
 
@@ -19,7 +20,7 @@ export class ReceivedMessage implements SinkRecord {
   /** Undefined when it does not expire. */
   readonly expirySeconds: number | undefined
   fields = NOTHING
-  #json: unknown = UNPARSED
+  #json: Value | undefined | typeof UNPARSED = UNPARSED
 
   constructor(
     topic: string,
@@ -36,8 +37,8 @@ export class ReceivedMessage implements SinkRecord {
     this.expirySeconds = expirySeconds
   }
 
-  get json(): unknown {
-    if (this.#json === UNPARSED) this.#json = parseJson(this.payload)
+  get json(): Value | undefined {
+    if (this.#json === UNPARSED) this.#json = valueOrUndefined(this.payload)
     return this.#json
   }
 }

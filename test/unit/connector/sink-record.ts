@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Records as the runtime would hand them to a sink.
+import type { Value } from '#base/value/value'
 import type { SinkRecord } from '../../../src/connector/sink/sink.ts'
 
 /** `payload`: text, bytes, or a value that is written as JSON. */
@@ -13,7 +14,7 @@ export function recordOf(topic: string, payload: unknown, parts: Partial<SinkRec
     timeMs: Date.UTC(2026, 0, 31, 9, 30),
     qos: 1,
     retain: false,
-    json: typeof payload === 'string' || Buffer.isBuffer(payload) ? undefined : payload,
+    json: typeof payload === 'string' || Buffer.isBuffer(payload) ? undefined : (payload as Value),
     fields: {},
     ...parts,
   }

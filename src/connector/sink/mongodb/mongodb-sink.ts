@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as documents into a collection of MongoDB. The id of a record is the id of its document, so that none is there twice.
+import { withDoubles } from '#base/value/value'
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
 import { formatRfc3339 } from '#base/text/rfc3339'
@@ -109,7 +110,7 @@ async function openWay({ url, ca, timeout }: Settings) {
 /** `dateOf` makes a time of the database. */
 function documentOf(record: SinkRecord, dateOf: (time: string) => unknown): Readonly<Record<string, unknown>> {
   const { id, payloadBase64: _, ...others } = recordJson(record)
-  const payload = record.json === undefined ? payloadOf(record) : record.json
+  const payload = record.json === undefined ? payloadOf(record) : withDoubles(record.json)
   return { _id: id, ...others, time: dateOf(formatRfc3339(record.timeMs)), payload }
 }
 
