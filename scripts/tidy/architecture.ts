@@ -22,7 +22,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   search: { rank: 4, mayImport: ['base', 'contract'] },
   broker: { rank: 5, mayImport: ['base', 'contract', 'messaging'] },
   protocol: { rank: 6, mayImport: ['base', 'contract', 'messaging', 'broker'] },
-  connector: { rank: 6, mayImport: ['base', 'contract', 'messaging', 'search'] },
+  connector: { rank: 6, mayImport: ['base', 'contract', 'storage', 'messaging', 'search'] },
   cli: { rank: 6, mayImport: ['base', 'contract'] },
   // Runs in a browser, and knows the node by its admin API only.
   console: { rank: 6, mayImport: [] },

@@ -1,3 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
 export type { ArchivePorts } from './backend.ts'
 export { type ArchiveDescription, ConfiguredArchives } from './configured-archives.ts'
+export { Bucket, type BucketAddress } from './s3/bucket.ts'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What sinks share that write by requests of HTTP: a client of their own, and what an answer says in the same way whoever gave it.
-import type { ServiceClient } from '#base/port/source-client'
+// What sinks over HTTP share: a connection pool, and the failures that mean the same for every server. Each sink decides what counts as success.
+import type { HttpAnswer } from '#base/port/http'
+import { parseRfc3339 } from '#base/text/rfc3339'
 import type { Sink, SinkRecord, SinkServices, WriteOutcome } from './sink.ts'
 
 export interface WebRequest {
@@ -10,60 +11,100 @@ export interface WebRequest {
   readonly body: string | Buffer
 }
 
-export interface WebAnswer {
-  readonly status: number
-  readonly body: string
-}
+/** Rejects when there is no response or the server is busy. `webSink` turns that rejection into the outcome of the write. */
+export type SendRequest = (request: WebRequest) => Promise<HttpAnswer>
 
-/** Rejects when there is no answer: that is for the sink below, which then tries the whole write again. */
-export type SendRequest = (request: WebRequest) => Promise<WebAnswer>
-
-interface WebSinkLimits {
+interface WebSinkOptions {
   readonly timeoutMs: number
-  /** At a time; by default one for each lane. */
+  readonly ca: string | undefined
+  /** By default one per lane. */
   readonly connectionsMax?: number
-  /** Of an answer; by default as much as people are shown of it. */
+  /** The rest of a longer response is not read. */
   readonly answerBytesMax?: number
 }
 
-class NoAnswer extends Error {}
+/** 500 is missing: servers also answer it to a record that they cannot process. */
+const BUSY_STATUSES: readonly number[] = [408, 425, 429, 502, 503, 504, 507]
+const RETRY_AFTER_MS_MAX = 300_000
+const EXCERPT_CHARACTERS = 300
+const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
 
-/** `write` brings records to the target by one request or several. */
+class WriteInterrupted extends Error {
+  readonly outcome: WriteOutcome
+
+  constructor(outcome: WriteOutcome) {
+    super()
+    this.outcome = outcome
+  }
+}
+
+/** `write` delivers records with one request or several. */
 export function webSink(
-  { http }: SinkServices,
-  { timeoutMs, connectionsMax = 4, answerBytesMax = 4096 }: WebSinkLimits,
+  { http, clock }: SinkServices,
+  { timeoutMs, ca, connectionsMax = 4, answerBytesMax = 4096 }: WebSinkOptions,
   write: (records: readonly SinkRecord[], send: SendRequest) => Promise<WriteOutcome>,
 ): Sink {
-  const client: ServiceClient = http({ timeoutMs, connectionsMax, answerBytesMax })
+  const client = http({ timeoutMs, connectionsMax, answerBytesMax, ca })
   const send: SendRequest = async ({ method = 'POST', url, headers = {}, body }) => {
-    const outcome = await client.send({ method, url, headers, body, timeoutMs })
-    if (outcome.kind === 'failed') throw new NoAnswer(outcome.reason)
-    return outcome
+    const answer = await client.send({ method, url, headers, body, timeoutMs })
+    if (answer.kind === 'failed') throw new WriteInterrupted(transportOutcome(answer.reason))
+    const retryAfter = answer.status >= 400 ? answer.headers?.['retry-after'] : undefined
+    const afterMs = typeof retryAfter === 'string' ? retryAfterMs(retryAfter, clock.realtime()) : undefined
+    if (afterMs === undefined && !BUSY_STATUSES.includes(answer.status)) return answer
+    throw new WriteInterrupted({ kind: 'retry', reason: reasonOf(answer), ...(afterMs !== undefined && { afterMs }) })
   }
   return {
     write: (records) =>
       write(records, send).catch((error: unknown) => {
-        if (!(error instanceof NoAnswer)) throw error
-        return { kind: 'retry', reason: error.message }
+        if (!(error instanceof WriteInterrupted)) throw error
+        return error.outcome
       }),
     close: async () => client.close(),
   }
 }
 
-/** Of an answer, for people. */
-const EXCERPT_CHARACTERS = 300
-
-export const reasonOf = ({ status }: WebAnswer, text: string): string =>
-  `${status} ${text.replaceAll(/\s+/g, ' ').slice(0, EXCERPT_CHARACTERS)}`.trim()
-
-/** `otherwise`: what a status says that means neither success nor a server that is down or busy. */
-export function judgeStatus(
-  answer: WebAnswer,
-  otherwise: (status: number) => 'refused' | 'blocked' | 'retry',
-  reason = reasonOf(answer, answer.body),
-): WriteOutcome {
-  const { status } = answer
-  if (status >= 200 && status < 300) return { kind: 'done' }
-  const isPassing = status >= 500 || status === 408 || status === 425 || status === 429
-  return { kind: isPassing ? 'retry' : otherwise(status), reason }
+function transportOutcome(code: string): WriteOutcome {
+  if (/CERT|UNABLE_TO_VERIFY/.test(code))
+    return { kind: 'blocked', reason: `TLS certificate verification failed (${code}): check ca and the host name in url` }
+  return { kind: 'retry', reason: code === 'EPROTO' ? 'the TLS handshake failed (EPROTO): does this port serve https?' : code }
 }
+
+/** Seconds or a date (RFC 9110, 10.2.3). Undefined unless the time lies ahead. */
+function retryAfterMs(header: string, nowMs: number): number | undefined {
+  const [, day, name = '', year, time] = /^\w{3}, (\d\d) (\w{3}) (\d{4}) ([\d:]{8}) GMT$/.exec(header) ?? []
+  const dateMs = parseRfc3339(`${year}-${String(MONTHS.indexOf(name) + 1).padStart(2, '0')}-${day}T${time}Z`)
+  const waitMs = dateMs === undefined ? Math.ceil(Number(header) * 1000) : dateMs - nowMs
+  return waitMs > 0 ? Math.min(waitMs, RETRY_AFTER_MS_MAX) : undefined
+}
+
+export const excerptOf = (text: string): string => text.slice(0, EXCERPT_CHARACTERS).replaceAll(/\s+/g, ' ').trim()
+
+export const reasonOf = ({ status, body }: HttpAnswer): string => excerptOf(`${status} ${body}`)
+
+export const isEmptySuccess = ({ status, contentType, body }: HttpAnswer): boolean =>
+  status === 200 && body.trim() === '' && !contentType.includes('html')
+
+/** Classifies a response that a database sink recognises neither as an acknowledgement nor as an error of `product`. */
+export function unrecognisedOutcome(answer: HttpAnswer, product: string): WriteOutcome {
+  const { status } = answer
+  const reason = reasonOf(answer)
+  if (status < 400) return { kind: 'blocked', reason: `the response is not an acknowledgement from ${product}; check url: ${reason}` }
+  // A smaller batch may pass.
+  if (status === 413) return { kind: 'refused', reason }
+  return { kind: [401, 402, 403, 404, 405, 407].includes(status) ? 'blocked' : 'suspect', reason }
+}
+
+/** Why no request can ever be made to `url`. The URL may hold a password, so it is not quoted. */
+export function urlDefects(url: string): string[] {
+  try {
+    const { username, password } = new URL(url)
+    decodeURIComponent(`${username}:${password}`)
+    return []
+  } catch {
+    return ['url: expected a valid URL with one host; percent-encode "%", "/", "?" and "#" in a password']
+  }
+}
+
+/** Why a constant can never be sent in a header. Latin-1 can, although servers decode it in different ways. */
+export const headerDefects = (key: string, text = ''): string[] =>
+  /[^\t\x20-\x7e\x80-\xff]/.test(text) ? [`${key}: contains a line break or another character that an HTTP header cannot carry`] : []

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signed requests to one bucket.
+// Signed requests to one bucket, for archives and the S3 sink.
 import type { PlatformError } from '#base/error'
 import { Slots } from '#base/pace/slots'
 import type { WebAnswer, WebClient } from '#base/port/backends'
@@ -21,30 +21,49 @@ const REQUESTS_MAX = 16
 /** Every answer may have so many: a page of a list, or the text of an error. */
 const ANSWER_BYTES = 4 * 1024 * 1024
 
+export interface BucketAddress {
+  /** For error messages. */
+  readonly name: string
+  /** What object keys are appended to, without a final '/'. */
+  readonly url: string
+  readonly key: S3Key
+  /** In PEM; undefined for those that Node.js trusts. */
+  readonly authority: string | undefined
+}
+
+type BucketPorts = Pick<BackendGround, 'backends' | 'hashing' | 'clock'>
+
+export function archiveAddress(place: Place): BucketAddress {
+  const { bucket = '', accessKey = '', secretKey = '', sessionToken, region, authority } = place
+  const { protocol, host, hostname } = new URL(place.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`)
+  // Amazon's certificate does not cover a name with a point in it.
+  const isVirtual =
+    place.addressing === undefined
+      ? /\.amazonaws\.com(\.cn)?$/.test(hostname) && /^[a-z0-9-]+$/.test(bucket)
+      : place.addressing === 'virtual'
+  // Consoles show the address with the bucket in it.
+  const namesBucket = hostname.startsWith(`${bucket}.s3`) && place.addressing !== 'path'
+  const url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
+  return { name: bucket, url, key: { accessKey, secretKey, sessionToken, region: region ?? regionOfHost(hostname) }, authority }
+}
+
 export class Bucket {
-  readonly #ground: BackendGround
-  readonly #name: string
-  /** Without a '/' at its end. */
-  readonly #url: string
-  readonly #key: S3Key
+  readonly #ports: BucketPorts
+  readonly #address: BucketAddress
   readonly #client: WebClient
   readonly #slots = new Slots(REQUESTS_MAX)
 
-  constructor(ground: BackendGround, place: Place) {
-    const { bucket = '', accessKey = '', secretKey = '', sessionToken, region } = place
-    const { protocol, host, hostname } = new URL(place.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`)
-    // Amazon's certificate does not cover a name with a point in it.
-    const isVirtual =
-      place.addressing === undefined
-        ? /\.amazonaws\.com(\.cn)?$/.test(hostname) && /^[a-z0-9-]+$/.test(bucket)
-        : place.addressing === 'virtual'
-    this.#ground = ground
-    this.#name = bucket
-    // Consoles show the address with the bucket in it.
-    const namesBucket = hostname.startsWith(`${bucket}.s3`) && place.addressing !== 'path'
-    this.#url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
-    this.#key = { accessKey, secretKey, sessionToken, region: region ?? regionOfHost(hostname) }
-    this.#client = ground.backends.web(place.authority)
+  constructor(ports: BucketPorts, address: BucketAddress) {
+    this.#ports = ports
+    this.#address = address
+    this.#client = ports.backends.web(address.authority)
+  }
+
+  /** Rejects with configInvalid when an operator has to act. */
+  async put(key: string, contentType: string, body: readonly Buffer[], signal: AbortSignal): Promise<void> {
+    const answer = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType }, body }, signal)
+    // S3 acknowledges with an ETag and no body. A web page may have an ETag too.
+    if (answer.status !== 200 || answer.headers['etag'] === undefined || answer.body.toString().trim() !== '') throw this.refusal(answer)
   }
 
   /** Resolves with any answer. The server checks a body by both digests: not every one looks at the SHA-256, and buckets with Object Lock demand the MD5. */
@@ -52,23 +71,23 @@ export class Bucket {
     { method, key, query = {}, headers = {}, body = [], answerBytesMax = 0 }: BucketRequest,
     signal: AbortSignal,
   ): Promise<WebAnswer> {
-    const { backends, hashing, clock } = this.#ground
+    const { backends, hashing, clock } = this.#ports
     const path = key === '' ? '' : `/${key.split('/').map(escapeForS3).join('/')}`
-    const url = new URL(this.#url + path)
+    const url = new URL(this.#address.url + path)
     url.search = Object.entries(query)
       .map(([name, value]) => `${name}=${escapeForS3(value)}`)
       .join('&')
     const sha256 = await backends.digest('sha256', body)
     const md5 = method === 'PUT' ? { 'content-md5': (await backends.digest('md5', body)).toString('base64') } : {}
     const send = (): Promise<WebAnswer> => {
-      const signed = signS3(hashing, clock.realtime(), this.#key, { method, url, headers: { ...headers, ...md5 }, sha256 })
+      const signed = signS3(hashing, clock.realtime(), this.#address.key, { method, url, headers: { ...headers, ...md5 }, sha256 })
       return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, ANSWER_BYTES) }, signal)
     }
     return await this.#slots.run(send, { signal })
   }
 
   refusal(answer: WebAnswer): PlatformError {
-    return refusalOf(answer, { bucket: this.#name, region: this.#key.region, nowMs: this.#ground.clock.realtime() })
+    return refusalOf(answer, { bucket: this.#address.name, region: this.#address.key.region, nowMs: this.#ports.clock.realtime() })
   }
 
   close(): void {

@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { WebAnswer } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import { type Backend, type BackendGround, isObjectName, PAGE_OBJECTS, type Place, unreachable } from '../backend.ts'
-import { Bucket } from './bucket.ts'
+import { archiveAddress, Bucket } from './bucket.ts'
 import { codeOf, elementOf } from './refusal.ts'
 
 /** Of one call. */
@@ -17,20 +17,12 @@ export class S3Backend implements Backend {
   readonly #prefix: string
 
   constructor(ground: BackendGround, place: Place) {
-    this.#bucket = new Bucket(ground, place)
+    this.#bucket = new Bucket(ground, archiveAddress(place))
     this.#prefix = place.prefix?.replace(/\/?$/, '/') ?? ''
   }
 
   async put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    const request = {
-      method: 'PUT',
-      key: this.#prefix + name,
-      headers: { 'content-type': 'application/octet-stream' },
-      body: parts,
-    } as const
-    const answer = await this.#bucket.send(request, signal).catch((error: unknown) => this.#explainCut(error, name, signal))
-    // A web server that answers everything with 200 has stored nothing.
-    if (answer.status !== 200 || answer.headers['etag'] === undefined) throw this.#bucket.refusal(answer)
+    await this.#bucket.put(this.#prefix + name, 'application/octet-stream', parts, signal).catch((error: unknown) => this.#explainCut(error, name, signal))
   }
 
   async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {

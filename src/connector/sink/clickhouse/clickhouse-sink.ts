@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as rows into a table of ClickHouse, by its HTTP interface.
 import { z } from 'zod'
-import { formatRfc3339 } from '#base/text/rfc3339'
-import { payloadOf } from '#contract/record/payload'
-import { serverUrl } from '../server.ts'
+import { crc32c } from '#base/binary/crc32c'
+import type { HttpAnswer } from '#base/port/http'
+import { stringifyValue } from '#base/value/json'
+import { encodeEach } from '../record-error.ts'
+import { AUTHORITY, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { judgeStatus, reasonOf, type SendRequest, type WebAnswer, webSink } from '../web-sink.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { isEmptySuccess, reasonOf, type SendRequest, unrecognisedOutcome, urlDefects, webSink } from '../web-sink.ts'
+import { parseColumns, previewRow, rowOf } from './row.ts'
 
 const NAME = z.string().regex(/^\w{1,128}$/, 'expected a name of letters, digits and "_"')
 
@@ -18,71 +21,112 @@ const SCHEMA = z.strictObject({
   table: NAME.default('mqtt_messages').describe(
     'Gets a row for each message. It is created when it is missing. Members of a payload in JSON go to columns of the same name, where the table has them.',
   ),
+  ca: AUTHORITY,
   timeout: DURATION.prefault('30s').describe('Messages without an answer are written again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 const UNKNOWN_TABLE = 60
+const UNKNOWN_SETTING = 115
 /** Values that can't be read as the type of their column, or break a rule of the table. */
 const OF_RECORD: readonly number[] = [
   6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 128, 130, 131, 248, 321, 349, 376, 407, 441, 467, 469, 675, 676,
 ]
-/** Missing tables and columns, logins, rights. */
-const OF_SET_UP: readonly number[] = [16, 47, 48, 60, 62, 81, 115, 192, 193, 194, 195, 291, 497, 516]
+/** Missing tables and columns, logins, permissions, read-only users. */
+const OF_SET_UP: readonly number[] = [16, 47, 48, 60, 62, 81, 115, 164, 192, 193, 194, 195, 291, 497, 516]
+/** Timeouts, quotas, too many queries or parts, memory, disk space, replicas and Keeper. */
+const OF_OUTAGE: readonly number[] = [159, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 285, 286, 319, 999]
+/** Holds the description of a table with thousands of columns. */
+const ANSWER_BYTES_MAX = 1024 * 1024
 
-async function write({ url, database, table }: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
-  const name = `\`${database}\`.\`${table}\``
-  const ask = (query: string, settings: Readonly<Record<string, string>>, body: string): Promise<WebAnswer> =>
-    send({ url: `${url.replace(/\/+$/, '')}/?${new URLSearchParams({ query, ...settings })}`, body })
-  const insert = () => ask(`insert into ${name} format JSONEachRow`, insertSettings(records), records.map(lineOf).join(''))
-  const answer = await insert()
-  if (codeOf(answer) !== UNKNOWN_TABLE) return judge(answer)
-  const made = await ask(createText(name), {}, '')
-  return judge(codeOf(made) === 0 ? await insert() : made)
-}
+type QuerySettings = Readonly<Record<string, string>>
 
-/** The token lets the server drop a batch that it has. Rows that come again in another batch go when `ReplacingMergeTree` merges. */
-const insertSettings = (records: readonly SinkRecord[]): Readonly<Record<string, string>> => ({
-  insert_deduplication_token: `${records[0]?.id} ${records.at(-1)?.id} ${records.length}`,
-  date_time_input_format: 'best_effort',
-  input_format_skip_unknown_fields: '1',
-  // The answer comes when all is written, so that its status is true.
-  wait_end_of_query: '1',
-  async_insert: '0',
-})
+class TableWriter {
+  readonly #url: string
+  readonly #table: string
+  /** Query settings that the server is too old to know. */
+  readonly #unsupported = new Set<string>()
 
-function rowOf(record: SinkRecord): Readonly<Record<string, unknown>> {
-  const { id, topic, timeMs, qos, retain, json, fields } = record
-  const payload = payloadOf(record)
-  const isText = typeof payload === 'string'
-  return {
-    ...(typeof json === 'object' && !Array.isArray(json) && json),
-    ...fields,
-    id,
-    topic,
-    time: formatRfc3339(timeMs),
-    qos,
-    retain,
-    payload: isText ? payload : '',
-    payload_base64: isText ? '' : payload.toString('base64'),
+  constructor({ url, database, table }: Settings) {
+    this.#url = url
+    this.#table = `\`${database}\`.\`${table}\``
+  }
+
+  /** Reads the columns for every batch, so that an ALTER TABLE takes effect at once. */
+  async write(records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
+    const description = await this.#describe(send)
+    const columns = description.status === 200 ? parseColumns(description.body) : undefined
+    if (columns === undefined) {
+      const outcome = failureOf(description)
+      // No record has been sent yet, so none is at fault.
+      return outcome.kind === 'refused' || outcome.kind === 'suspect' ? { kind: 'retry', reason: outcome.reason } : outcome
+    }
+    const { encoded, refused } = encodeEach(records, (record) => `${stringifyValue(rowOf(record, columns))}\n`)
+    if (encoded.length === 0) return { kind: 'done', refused }
+    const body = Buffer.from(encoded.map(({ value }) => value).join(''))
+    const answer = await this.#query(send, `insert into ${this.#table} format JSONEachRow`, insertSettings(records, body), body)
+    return isEmptySuccess(answer) ? { kind: 'done', refused } : failureOf(answer)
+  }
+
+  /** Creates the table when it is missing. */
+  async #describe(send: SendRequest): Promise<HttpAnswer> {
+    const describe = () => this.#query(send, `describe table ${this.#table} format JSONEachRow`)
+    const answer = await describe()
+    if (codeOf(answer) !== UNKNOWN_TABLE) return answer
+    const created = await this.#query(send, createText(this.#table))
+    return isEmptySuccess(created) ? await describe() : created
+  }
+
+  async #query(send: SendRequest, query: string, settings: QuerySettings = {}, body: string | Buffer = ''): Promise<HttpAnswer> {
+    const url = new URL(this.#url)
+    url.pathname = url.pathname.replace(/\/*$/, '/')
+    url.searchParams.set('query', query)
+    const sent = Object.entries(settings).filter(([name]) => !this.#unsupported.has(name))
+    for (const [name, value] of sent) url.searchParams.set(name, value)
+    const answer = await send({ url: url.href, body })
+    const unknown = codeOf(answer) === UNKNOWN_SETTING ? sent.find(([name]) => answer.body.includes(name)) : undefined
+    if (unknown === undefined) return answer
+    this.#unsupported.add(unknown[0])
+    return await this.#query(send, query, settings, body)
   }
 }
 
-const lineOf = (record: SinkRecord): string => `${JSON.stringify(rowOf(record))}\n`
+/** The token lets the server drop a repeated batch. Rows that are repeated in another batch go when `ReplacingMergeTree` merges. */
+const insertSettings = (records: readonly SinkRecord[], body: Buffer): QuerySettings => ({
+  insert_deduplication_token: `${records[0]?.id} ${records.at(-1)?.id} ${records.length} ${crc32c(body)}`,
+  date_time_input_format: 'best_effort',
+  input_format_skip_unknown_fields: '1',
+  // A user's profile may let the server skip bad rows silently.
+  input_format_allow_errors_num: '0',
+  input_format_allow_errors_ratio: '0',
+  // Otherwise the server may answer 200 before the rows are written.
+  wait_end_of_query: '1',
+  async_insert: '0',
+})
 
 const createText = (table: string): string => `create table if not exists ${table} (
   id String, topic LowCardinality(String), time DateTime64(3, 'UTC'), qos UInt8, retain Bool, payload String, payload_base64 String
 ) engine = ReplacingMergeTree order by (topic, time, id) settings non_replicated_deduplication_window = 1000`
 
-/** 'Code: 60. DB::Exception: …'; 0 for none. */
-const codeOf = ({ body }: WebAnswer): number => Number(/^Code: (\d+)/.exec(body)?.[1] ?? 0)
+/** 'Code: 60. DB::Exception: …', which a query with a JSON format wraps in an object; 0 for none. */
+const codeOf = ({ headers, body }: HttpAnswer): number =>
+  Number(headers?.['x-clickhouse-exception-code'] ?? /^(?:\{"exception": ?")?Code: (\d+)/.exec(body)?.[1] ?? 0)
 
-/** The code says more than the status. */
-function judge(answer: WebAnswer): WriteOutcome {
+/** The code says more than the status, which may even be 200. */
+function failureOf(answer: HttpAnswer): WriteOutcome {
   const code = codeOf(answer)
-  if (code === 0) return judgeStatus(answer, (status) => (status === 401 || status === 403 ? 'blocked' : 'retry'))
-  const kind = OF_RECORD.includes(code) ? 'refused' : OF_SET_UP.includes(code) ? 'blocked' : 'retry'
-  return { kind, reason: reasonOf(answer, answer.body) }
+  if (code === 0) return unrecognisedOutcome(answer, 'ClickHouse')
+  const reason = reasonOf(answer)
+  // The server reports too many partitions in one insert as too many parts; a smaller batch passes.
+  if (OF_RECORD.includes(code) || answer.body.includes('Too many partitions')) return { kind: 'refused', reason }
+  if (OF_SET_UP.includes(code)) return { kind: 'blocked', reason }
+  return { kind: OF_OUTAGE.includes(code) ? 'retry' : 'suspect', reason }
+}
+
+function open(settings: Settings, services: SinkServices): Sink {
+  const writer = new TableWriter(settings)
+  const options = { timeoutMs: settings.timeout, ca: settings.ca, answerBytesMax: ANSWER_BYTES_MAX }
+  return webSink(services, options, (records, send) => writer.write(records, send))
 }
 
 export const CLICKHOUSE_SINK = sinkType({
@@ -92,6 +136,7 @@ export const CLICKHOUSE_SINK = sinkType({
   secrets: [],
   // Each insert makes a part, which the server has to merge.
   batch: () => ({ records: 5000, waitMs: 2000 }),
-  open: (settings, services) => webSink(services, { timeoutMs: settings.timeout }, (records, send) => write(settings, records, send)),
-  preview: (_, record) => rowOf(record),
+  open,
+  preview: (_, record) => previewRow(record),
+  defects: ({ url }) => urlDefects(url),
 })

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as documents into an index of Elasticsearch or OpenSearch. The id of a record is the id of its document, so that none is there twice.
 import { z } from 'zod'
-import { recordJson } from '../record-json.ts'
-import { serverUrl } from '../server.ts'
+import type { HttpAnswer } from '#base/port/http'
+import { parseValue, stringifyValue } from '#base/value/json'
+import { encodeEach, RecordError } from '../record-error.ts'
+import { AUTHORITY, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type Refusal, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
-import { judgeStatus, reasonOf, type SendRequest, type WebAnswer, webSink } from '../web-sink.ts'
+import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
+import { fillTemplate, type Place, placeName, TEMPLATE, textOf } from '../template.ts'
+import { excerptOf, headerDefects, reasonOf, type SendRequest, unrecognisedOutcome, urlDefects, webSink } from '../web-sink.ts'
+import { documentOf } from './document.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['http', 'https'], 'https://user:password@host:9200').describe(
@@ -14,70 +17,101 @@ const SCHEMA = z.strictObject({
   ),
   index: TEMPLATE.prefault('mqtt-messages').describe('The index or data stream. It may depend on the message: mqtt-${topic.0}'),
   api_key: z.string().min(1).optional().describe('Key of the API, as the server encodes it, instead of a user and password.'),
+  split_payload: z.boolean().default(true).describe('Payloads other than JSON objects go to payloadText and payloadNumber, because one field cannot hold objects and scalars. With false, all go to payload.'),
+  ca: AUTHORITY,
   timeout: DURATION.prefault('30s').describe('Messages without an answer are written again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 /** Of the answer: what it takes to judge each document, and no more. */
-const PARTS = 'errors,items.*.status,items.*.error.type,items.*.error.reason'
+const PARTS = 'error,errors,items.*.status,items.*.error.type,items.*.error.reason'
 /** Some hundred bytes for each document that was refused. */
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024
 
-/** What the server says of one document. */
-interface Item {
-  readonly status: number
-  readonly error?: { readonly type: string; readonly reason: string }
-}
+/** The result for one document. */
+const ITEM = z.object({ status: z.number(), error: z.object({ type: z.string(), reason: z.string().nullish() }).optional() })
+type Item = z.output<typeof ITEM>
+const BULK_RESPONSE = z.object({ value: z.object({ items: z.array(z.record(z.string(), ITEM)) }) })
 
 async function write(settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
-  const { url, api_key } = settings
-  const lines = records.flatMap((record) => linesOf(settings, record).map((line) => `${JSON.stringify(line)}\n`))
+  const { api_key } = settings
+  const batch = encodeEach(records, (record) => linesOf(settings, record).map((line) => `${stringifyValue(line)}\n`))
+  const refused = [...batch.refused]
+  if (batch.encoded.length === 0) return { kind: 'done', refused }
   const answer = await send({
-    url: `${url.replace(/\/+$/, '')}/_bulk?filter_path=${PARTS}`,
+    url: bulkUrl(settings),
     headers: { 'content-type': 'application/x-ndjson', ...(api_key !== undefined && { authorization: `ApiKey ${api_key}` }) },
-    body: lines.join(''),
+    body: batch.encoded.flatMap(({ value }) => value).join(''),
   })
-  return judge(answer, settings.index.places.length > 0)
-}
-
-/** What to do, and the document. `create` works for data streams too, and never replaces one that is there. */
-function linesOf({ index }: Settings, record: SinkRecord): readonly [unknown, unknown] {
-  const { time, ...others } = recordJson(record)
-  return [{ create: { _index: fillTemplate(index, record, textOf), _id: record.id } }, { '@timestamp': time, ...others }]
-}
-
-/** `isOfRecord`: the name of the index depends on the message. */
-function judge(answer: WebAnswer, isOfRecord: boolean): WriteOutcome {
-  const { status, body } = answer
-  if (status === 200)
-    return judgeItems(itemsIn(body), isOfRecord) ?? { kind: 'retry', reason: `not an answer of Elasticsearch: ${reasonOf(answer, body)}` }
-  // Fewer documents at a time may pass, or one of them is no JSON for the server.
-  return judgeStatus(answer, () => (status === 413 || status === 400 ? 'refused' : 'blocked'))
-}
-
-function itemsIn(body: string): readonly Item[] | undefined {
-  try {
-    const { items } = JSON.parse(body) as { readonly items?: readonly Readonly<Record<string, Item>>[] }
-    return items?.map((item) => Object.values(item)[0] as Item)
-  } catch {
-    return undefined
-  }
-}
-
-function judgeItems(items: readonly Item[] | undefined, isOfRecord: boolean): WriteOutcome | undefined {
-  if (items === undefined) return undefined
-  const refused: Refusal[] = []
-  for (const [index, { status, error }] of items.entries()) {
-    // 409: the document is there.
-    if (status < 300 || status === 409) continue
-    const reason = `${error?.type}: ${error?.reason}`
-    // An index that only reads, as all do when the disk is nearly full, is no matter of rights.
-    if (status >= 500 || status === 429 || error?.type === 'cluster_block_exception') return { kind: 'retry', reason }
-    const isNameWrong = error?.type === 'invalid_index_name_exception' && !isOfRecord
-    if (status === 401 || status === 403 || status === 404 || isNameWrong) return { kind: 'blocked', reason }
+  const items = itemsIn(answer)
+  if (items?.length !== batch.encoded.length) return requestFailure(answer)
+  for (const [at, { index }] of batch.encoded.entries()) {
+    const item = items[at] as Item
+    const kind = itemKind(item, settings.index.places.length > 0)
+    if (kind === 'done') continue
+    const reason = excerptOf(`${item.error?.type ?? item.status}: ${item.error?.reason ?? ''}`)
+    if (kind !== 'refused') return { kind, reason }
     refused.push({ index, reason })
   }
-  return { kind: 'done', refused }
+  return { kind: 'done', refused: refused.sort((a, b) => a.index - b.index) }
+}
+
+/** Keeps parameters of the configured URL, such as `pipeline`. */
+function bulkUrl(settings: Settings): string {
+  const url = new URL(settings.url)
+  url.pathname = url.pathname.replace(/(\/_bulk)?\/*$/, '/_bulk')
+  url.searchParams.set('filter_path', PARTS)
+  return url.href
+}
+
+/** The action and the document. `create` works for data streams too, and never replaces a document. */
+const linesOf = ({ index, split_payload }: Settings, record: SinkRecord): readonly [unknown, unknown] => [
+  { create: { _index: fillTemplate(index, record, indexPart), _id: record.id } },
+  documentOf(record, split_payload),
+]
+
+/** The server would evaluate these characters as date math. */
+function indexPart(value: unknown, place: Place): string {
+  const text = textOf(value)
+  if (/[<>{}]/.test(text)) throw new RecordError(`${placeName(place)} has characters that an index name cannot contain`)
+  return text
+}
+
+const itemsIn = ({ status, body }: HttpAnswer): readonly Item[] | undefined =>
+  status === 200 ? BULK_RESPONSE.safeParse(parseValue(body)).data?.value.items.flatMap((item) => Object.values(item)) : undefined
+
+function requestFailure(answer: HttpAnswer): WriteOutcome {
+  const { status, body } = answer
+  const reason = reasonOf(answer)
+  if (status === 400) return { kind: body.includes('no handler found') ? 'blocked' : 'refused', reason }
+  // Errors quote the offending values, and may exceed what is read of a response.
+  if (status === 200 && body.startsWith('{"errors":true')) return { kind: 'suspect', reason }
+  return unrecognisedOutcome(answer, 'Elasticsearch')
+}
+
+function itemKind({ status, error }: Item, isIndexPerRecord: boolean): WriteOutcome['kind'] {
+  // 409: an earlier attempt has stored the document.
+  if (status < 300 || status === 409) return 'done'
+  // Indices become read-only when the disk is nearly full.
+  if (status > 500 || status === 429 || error?.type === 'cluster_block_exception') return 'retry'
+  if (status === 500) return 'suspect'
+  if (error?.type === 'invalid_index_name_exception') return isIndexPerRecord ? 'refused' : 'blocked'
+  if (status === 400 && !isIndexError(error)) return 'refused'
+  return isIndexPerRecord ? 'suspect' : 'blocked'
+}
+
+/** A closed index, the shard limit, a broken alias and a missing pipeline have status 400 like a bad document. */
+const isIndexError = (error: Item['error']): boolean =>
+  /^(index_closed|validation)_exception$/.test(error?.type ?? '') || /^(no write index is defined|pipeline with id)/.test(error?.reason ?? '')
+
+function defects({ url, index, api_key }: Settings): string[] {
+  const name = index.texts.join('x')
+  const isValid = /^<.*>$/.test(name) || /^(?![-_+])[^A-Z\\/*?"<>| ,#:]+$/.test(name)
+  return [
+    ...urlDefects(url),
+    ...headerDefects('api_key', api_key),
+    ...(isValid ? [] : ['index: must be lower case, without spaces or any of \\/*?"<>|,#: and must not begin with -, _ or +']),
+  ]
 }
 
 export const ELASTICSEARCH_SINK = sinkType({
@@ -87,6 +121,7 @@ export const ELASTICSEARCH_SINK = sinkType({
   secrets: ['api_key'],
   batch: () => ({ records: 500, waitMs: 1000 }),
   open: (settings, services) =>
-    webSink(services, { timeoutMs: settings.timeout, answerBytesMax: ANSWER_BYTES_MAX }, (records, send) => write(settings, records, send)),
+    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, answerBytesMax: ANSWER_BYTES_MAX }, (records, send) => write(settings, records, send)),
   preview: linesOf,
+  defects,
 })

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends messages to a file in the data directory, each as a line of JSON. What has been written is synced before it counts as carried.
 import { z } from 'zod'
+import { Slots } from '#base/pace/slots'
 import type { Disk, DiskFile } from '#base/port/disk'
-import { recordJson } from '../record-json.ts'
+import { recordJson, recordJsonText } from '../record-json.ts'
 import { type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 
 const SCHEMA = z.strictObject({
@@ -17,46 +18,46 @@ type Settings = z.output<typeof SCHEMA>
 const DIRECTORY = 'export'
 const LOOK_BACK_BYTES = 64 * 1024
 
+/** One append at a time per disk: two connectors may name the same file. */
+const APPENDS = new WeakMap<Disk, Slots>()
+
 class FileSink implements Sink {
   readonly #path: string
   readonly #disk: Disk
-  #file: DiskFile | undefined
-  #size = 0
-  /** Batches are written one after the other. */
-  #last: Promise<unknown> = Promise.resolve()
+  readonly #appends: Slots
 
   constructor({ file }: Settings, disk: Disk) {
     this.#path = `${DIRECTORY}/${file}`
     this.#disk = disk
+    this.#appends = APPENDS.get(disk) ?? new Slots(1)
+    APPENDS.set(disk, this.#appends)
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const writing = this.#last.then(() => this.#append(records))
-    this.#last = writing.catch(() => undefined)
-    await writing
+    const lines = Buffer.from(records.map((record) => `${recordJsonText(record)}\n`).join(''))
+    await this.#appends.run(() => this.#append(lines))
     return { kind: 'done' }
   }
 
-  async close(): Promise<void> {
-    await this.#last
-    await this.#file?.close()
-  }
+  async close(): Promise<void> {}
 
-  async #append(records: readonly SinkRecord[]): Promise<void> {
-    this.#file ??= await this.#open()
-    const lines = Buffer.from(records.map((record) => `${JSON.stringify(recordJson(record))}\n`).join(''))
-    await this.#file.write(this.#size, [lines])
-    await this.#file.sync()
-    this.#size += lines.length
-  }
-
-  async #open(): Promise<DiskFile> {
-    await this.#disk.makeDirectory(DIRECTORY)
+  /** Opens the file for every batch, because it may have been rotated, truncated or deleted since the last one. */
+  async #append(lines: Buffer): Promise<void> {
     const isThere = await this.#disk.exists(this.#path)
+    if (!isThere) await this.#disk.makeDirectory(DIRECTORY)
     const file = await this.#disk.open(this.#path, isThere ? 'open' : 'create')
-    if (!isThere) await this.#disk.syncDirectory(DIRECTORY)
-    this.#size = await endOfLines(file)
-    return file
+    try {
+      const end = await endOfLines(file)
+      if (end === 0) await this.#disk.syncDirectory(DIRECTORY)
+      await file.write(end, [lines]).catch(async (error: unknown) => {
+        // On a full disk, every retry would otherwise add the batch's first lines again.
+        await file.truncate(end)
+        throw error
+      })
+      await file.sync()
+    } finally {
+      await file.close()
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Records as a table in a Parquet file, compressed with Snappy.
 import { loadOptional } from '#base/optional-package'
+import { stringifyValue } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
 
@@ -19,8 +20,13 @@ export async function parquetOf(records: readonly SinkRecord[]): Promise<Buffer>
     {
       name: 'fields',
       type: 'STRING',
-      data: records.map(({ fields }) => (Object.keys(fields).length === 0 ? null : JSON.stringify(fields))),
+      data: records.map(({ fields }) => (Object.keys(fields).length === 0 ? null : stringifyValue(fields))),
     },
+    { name: 'properties', type: 'STRING', data: records.map(propertiesOf) },
   ]
   return Buffer.from(parquetWriteBuffer({ columnData }))
 }
+
+/** A JSON array of [name, value] pairs, as in JSON Lines: names may repeat, and their order matters. */
+const propertiesOf = ({ properties: { userProperties } }: SinkRecord): string | null =>
+  userProperties === undefined ? null : JSON.stringify(userProperties)

@@ -5,7 +5,7 @@
 import { z } from 'zod'
 import { crc32c } from '#base/binary/crc32c'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { recordJson } from '../record-json.ts'
+import { recordJsonText } from '../record-json.ts'
 import type { SinkRecord } from '../sink.ts'
 import { parquetOf } from './parquet.ts'
 
@@ -29,4 +29,4 @@ export function fileName(records: readonly SinkRecord[], format: Format): string
 
 /** Rejects with platformUnsupported when the package for the format is missing. */
 export const fileContent = async (records: readonly SinkRecord[], format: Format): Promise<Buffer> =>
-  format === 'parquet' ? await parquetOf(records) : Buffer.from(records.map((record) => `${JSON.stringify(recordJson(record))}\n`).join(''))
+  format === 'parquet' ? await parquetOf(records) : Buffer.from(records.map((record) => `${recordJsonText(record)}\n`).join(''))

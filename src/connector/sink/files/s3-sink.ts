@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as objects into a bucket of S3, or of a server that speaks its protocol.
 import { z } from 'zod'
-import { regionOfHost, signS3 } from '#base/s3-signature'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { regionOfHost } from '#base/s3-signature'
+import { Bucket, type BucketAddress } from '#storage'
 import { recordJson } from '../record-json.ts'
-import { serverUrl } from '../server.ts'
+import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { judgeStatus, reasonOf, type SendRequest, type WebAnswer, webSink } from '../web-sink.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { headerDefects, urlDefects } from '../web-sink.ts'
 import { FILE_BATCH, FORMAT, fileContent, fileName } from './record-file.ts'
 
 const SCHEMA = z.strictObject({
@@ -23,44 +26,68 @@ const SCHEMA = z.strictObject({
     .min(1)
     .describe('The key itself: ${env:CONNECTOR_S3_KEY}')
     .meta({ examples: ['${env:CONNECTOR_S3_KEY}'] }),
+  session_token: z.string().min(1).optional().describe('Token of a temporary key.'),
   region: z
     .string()
     .min(1)
     .optional()
     .describe('Region of the bucket. By default the one that the address of Amazon names, else us-east-1.'),
   format: FORMAT,
+  ca: AUTHORITY,
   timeout: DURATION.default(60_000).describe('An object without an answer is written again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-async function write(services: SinkServices, settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
-  const { format } = settings
-  const url = new URL(`${settings.url.replace(/\/+$/, '')}/${fileName(records, format)}`)
-  const key = { accessKey: settings.access_key, secretKey: settings.secret_key, region: settings.region ?? regionOfHost(url.hostname) }
-  const body = await fileContent(records, format)
-  const type = { 'content-type': format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson' }
-  const headers = signS3(services.hashing, services.clock.realtime(), key, { method: 'PUT', url, headers: type })
-  return judge(await send({ method: 'PUT', url: url.href, headers, body }))
+class S3Sink implements Sink {
+  readonly #settings: Settings
+  readonly #services: SinkServices
+  #bucket: Bucket | undefined
+
+  constructor(settings: Settings, services: SinkServices) {
+    this.#settings = settings
+    this.#services = services
+  }
+
+  /** S3 refuses no object for its content. */
+  async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    const { format, timeout } = this.#settings
+    const { backends, clock, hashing } = this.#services
+    if (backends === undefined) return { kind: 'blocked', reason: 'this node cannot reach object storage' }
+    this.#bucket ??= new Bucket({ backends, clock, hashing }, addressOf(this.#settings))
+    const content = await fileContent(records, format)
+    const contentType = format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson'
+    const upload = new AbortController()
+    const timer = clock.after(timeout, () => upload.abort())
+    try {
+      await this.#bucket.put(fileName(records, format), contentType, [content], upload.signal)
+      return { kind: 'done' }
+    } catch (error) {
+      if (upload.signal.aborted) return { kind: 'retry', reason: `no answer within ${timeout} ms` }
+      return isPlatformError(error, ERROR_CODES.configInvalid) ? { kind: 'blocked', reason: error.message } : connectionOutcome(error)
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#bucket?.close()
+  }
 }
 
-/** No object is refused for what is in it. */
-function judge(answer: WebAnswer): WriteOutcome {
-  const [, code = ''] = /<Code>(\w+)<\/Code>/.exec(answer.body) ?? []
-  const [, message = answer.body] = /<Message>([^<]*)/.exec(answer.body) ?? []
-  return judgeStatus(
-    answer,
-    (status) => (status === 409 || code === 'RequestTimeout' ? 'retry' : 'blocked'),
-    reasonOf(answer, `${code} ${message}`),
-  )
+function addressOf({ url, access_key, secret_key, session_token, region, ca }: Settings): BucketAddress {
+  const { origin, hostname, pathname } = new URL(url)
+  const base = origin + pathname.replace(/\/+$/, '')
+  const key = { accessKey: access_key, secretKey: secret_key, sessionToken: session_token, region: region ?? regionOfHost(hostname) }
+  return { name: base, url: base, key, authority: ca }
 }
 
 export const S3_SINK = sinkType({
   type: 's3',
   summary: 'Writes messages into files in a bucket of S3, as JSON Lines or Parquet.',
   schema: SCHEMA,
-  secrets: ['secret_key'],
+  secrets: ['secret_key', 'session_token'],
   batch: () => FILE_BATCH,
-  open: (settings, services) =>
-    webSink(services, { timeoutMs: settings.timeout }, (records, send) => write(services, settings, records, send)),
+  open: (settings, services) => new S3Sink(settings, services),
+  defects: ({ url, access_key }) => [...urlDefects(url), ...headerDefects('access_key', access_key)],
   preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
 })

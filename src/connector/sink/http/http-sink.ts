@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends messages to a web service: each in a request of its own, or many in one as a JSON array.
 import { z } from 'zod'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
-import { recordJson } from '../record-json.ts'
+import { payloadOf } from '#contract/record/payload'
+import { encodeEach, RecordError } from '../record-error.ts'
+import { recordJsonText } from '../record-json.ts'
+import { utf8Text } from '../scalar.ts'
+import { AUTHORITY } from '../server.ts'
 import { DURATION, HTTP_URL } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, type Place, placeName, TEMPLATE, textOf } from '../template.ts'
-import { judgeStatus, type SendRequest, type WebRequest, webSink } from '../web-sink.ts'
-import { jsonText } from './json-text.ts'
+import { headerDefects, reasonOf, type SendRequest, urlDefects, type WebRequest, webSink } from '../web-sink.ts'
+import { bodyDefects, JSON_TYPE, requestBody } from './request-body.ts'
 
 const SCHEMA = z.strictObject({
   url: HTTP_URL.describe(
@@ -20,9 +22,10 @@ const SCHEMA = z.strictObject({
     .default({})
     .describe('Further headers, such as authorization = "Bearer ${env:TOKEN}".'),
   body: TEMPLATE.optional().describe(
-    'Body of a request, in which values of the message are written as JSON: {"t": ${payload.temp}}. Without it, the whole message as a JSON object.',
+    'Body template, such as {"t": ${payload.temp}}. Values are encoded for the content type; "${payload}" alone sends the payload unchanged. By default, the whole message as a JSON object.',
   ),
   array: z.boolean().default(false).describe('Many messages in one request, as a JSON array of whole messages.'),
+  ca: AUTHORITY,
   timeout: DURATION.prefault('10s').describe('A request without an answer is repeated after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -32,52 +35,67 @@ const needsOne = ({ url, headers, body }: Settings): boolean =>
   body !== undefined || [url, ...Object.values(headers)].some(({ places }) => places.length > 0)
 
 async function write(settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
-  let request: WebRequest
-  try {
-    request = requestOf(settings, records)
-  } catch (error) {
-    if (!(error instanceof PlatformError)) throw error
-    return { kind: 'refused', reason: error.message }
-  }
-  // An address that depends on the message may be missing for this one only.
-  const isOfRecord = settings.url.places.length > 0
-  return judgeStatus(await send(request), (status) =>
-    status < 400 || [401, 403, 405, 407].includes(status) || (status === 404 && !isOfRecord) ? 'blocked' : 'refused',
-  )
+  const { encoded, refused } = encodeEach(records, (record) => requestOf(settings, record))
+  const [first] = encoded
+  if (first === undefined) return { kind: 'done', refused }
+  const answer = await send(combine(settings, first.record, encoded.map(({ value }) => value)))
+  if (answer.status >= 200 && answer.status < 300) return { kind: 'done', refused }
+  return { kind: failureKind(answer.status, settings), reason: reasonOf(answer) }
 }
 
-/** Throws invalid when a record lacks what the address or a header needs. */
-function requestOf({ method, url, headers, body, array }: Settings, records: readonly SinkRecord[]): WebRequest {
-  const [first] = records as readonly [SinkRecord]
-  const whole = (): string => JSON.stringify(array ? records.map(recordJson) : recordJson(first))
+/** What a URL or header with a placeholder names may be missing or forbidden for one record only. */
+function failureKind(status: number, { url, headers }: Settings): 'refused' | 'suspect' | 'blocked' {
+  if (status >= 500) return 'suspect'
+  if (status === 404 || status === 410) return url.places.length > 0 ? 'refused' : 'blocked'
+  if (status >= 400 && ![401, 402, 403, 405, 407].includes(status)) return 'refused'
+  return [url, ...Object.values(headers)].some(({ places }) => places.length > 0) ? 'suspect' : 'blocked'
+}
+
+/** Throws a RecordError when the record lacks what the URL or a header needs. */
+function requestOf({ method, url, headers, body }: Settings, record: SinkRecord): WebRequest {
+  const filled = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), fillTemplate(value, record, headerText)]))
+  const { contentType, content } =
+    body === undefined ? { contentType: JSON_TYPE, content: recordJsonText(record) } : requestBody(body, record, filled['content-type'])
+  return { method, url: fillTemplate(url, record, urlComponent), headers: { 'content-type': contentType, ...filled }, body: content }
+}
+
+/** The one request for a batch. There are several `requests` only when they differ in nothing but their bodies. */
+function combine({ array, body }: Settings, first: SinkRecord, requests: readonly WebRequest[]): WebRequest {
+  const [request] = requests as readonly [WebRequest]
   return {
-    method,
-    url: fillTemplate(url, first, (value, place) => encodeURIComponent(needed(value, place))),
-    headers: {
-      'content-type': 'application/json',
-      ...(records.length === 1 && { 'idempotency-key': first.id }),
-      ...Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), fillTemplate(value, first, headerText)])),
-    },
-    body: body === undefined ? whole() : jsonText(body, first),
+    ...request,
+    headers: { ...(requests.length === 1 && { 'idempotency-key': first.id }), ...request.headers },
+    body: array && body === undefined ? `[${requests.map((each) => each.body).join()}]` : request.body,
   }
 }
 
-/** A part of a path that is empty, or leads elsewhere, names another thing than was meant. */
-function needed(value: unknown, place: Place): string {
-  const text = textOf(value)
+/** An empty or relative path segment would address another resource. */
+function urlComponent(value: unknown, place: Place): string {
+  const text = utf8Text(value)
   if (text === '' || text === '.' || text === '..')
-    throw new PlatformError(
-      ERROR_CODES.invalid,
-      `${placeName(place)} is ${text === '' ? 'missing' : `'${text}'`}, and can't stand in an address`,
-    )
-  return text
+    throw new RecordError(`${placeName(place)} is ${text === '' ? 'missing' : `'${text}'`}, and can't stand in an address`)
+  return encodeURIComponent(text)
 }
 
 function headerText(value: unknown, place: Place): string {
   const text = textOf(value)
-  if (!/^[\t\x20-\x7e]*$/.test(text))
-    throw new PlatformError(ERROR_CODES.invalid, `${placeName(place)} has characters that can't stand in a header`)
+  if (!/^[\t\x20-\x7e]*$/.test(text)) throw new RecordError(`${placeName(place)} has characters that can't stand in a header`)
   return text
+}
+
+function defects({ url, headers, body, array }: Settings): string[] {
+  const constants = new Map(Object.entries(headers).map(([name, { texts }]) => [name.toLowerCase(), texts.join('')]))
+  return [
+    ...urlDefects(url.texts.join('x')),
+    ...[...constants].flatMap(([name, text]) => headerDefects(`headers.${name}`, text)),
+    ...(body === undefined ? [] : bodyDefects(body, constants.get('content-type'))),
+    ...(array && body !== undefined ? ['array: cannot be combined with body, which makes one request per message'] : []),
+  ]
+}
+
+function preview(settings: Settings, record: SinkRecord): WebRequest {
+  const request = combine(settings, record, [requestOf(settings, record)])
+  return { ...request, body: textOf(payloadOf({ payload: Buffer.from(request.body) })) }
 }
 
 export const HTTP_SINK = sinkType({
@@ -87,6 +105,7 @@ export const HTTP_SINK = sinkType({
   secrets: ['headers'],
   batch: (settings) => (settings.array && !needsOne(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
   open: (settings, services) =>
-    webSink(services, { timeoutMs: settings.timeout, connectionsMax: 16 }, (records, send) => write(settings, records, send)),
-  preview: (settings, record) => requestOf(settings, [record]),
+    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, connectionsMax: 16 }, (records, send) => write(settings, records, send)),
+  preview,
+  defects,
 })

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes measurements into InfluxDB (1 to 3), VictoriaMetrics and whatever else takes its line protocol. A point with the same series and time replaces itself, so repeats are harmless.
-//
-//   line := measurement (',' tag '=' value)* ' ' field '=' value (',' field '=' value)* ' ' time in ns
 import { z } from 'zod'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import type { HttpAnswer } from '#base/port/http'
+import { TIME_UNITS } from '../device-time.ts'
+import { encodeEach } from '../record-error.ts'
+import { AUTHORITY } from '../server.ts'
 import { DURATION, HTTP_URL } from '../setting.ts'
-import { type Refusal, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE, type Template, textOf, valueAt } from '../template.ts'
-import { judgeStatus, type SendRequest, webSink } from '../web-sink.ts'
+import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
+import { TEMPLATE, type Template } from '../template.ts'
+import { headerDefects, isEmptySuccess, reasonOf, type SendRequest, unrecognisedOutcome, urlDefects, webSink } from '../web-sink.ts'
+import { lineOf, pointDefects } from './line-protocol.ts'
 
 const NAMED = z.record(z.string().min(1).max(200), TEMPLATE)
 
@@ -22,89 +23,61 @@ const SCHEMA = z.strictObject({
   measurement: TEMPLATE.describe('Name of the measurement, as "plant" or "${topic.0}".').meta({ examples: ['plant'] }),
   tags: NAMED.default({}).describe('What series are told apart by: { room = "${topic.1}" }.'),
   fields: NAMED.refine((fields) => Object.keys(fields).length > 0, 'expected at least one field')
-    .describe('What is measured: { temp = "${payload.temp}" }. Numbers stay numbers.')
+    .describe('What is measured: { temp = "${payload.temp}" }. Numbers are floats; "${payload.count}i" is a 64-bit integer.')
     .meta({ examples: [{ temp: '${payload.temp}' }] }),
+  time: TEMPLATE.optional().describe('Timestamp of the point, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.'),
+  time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
+  ca: AUTHORITY,
   timeout: DURATION.prefault('10s').describe('A request without an answer is repeated after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
+/** These errors come with the status of a bad point (400) or of any failure (500). */
+const CONFIGURATION_ERROR = /"(error|message)":\s*"(database is required|retention policy not found|(please provide either|missing) (org|bucket|query)|bucket required)/i
+const OVERLOAD_ERROR = /timeout|cache.max|no space left|queue is full|engine is closed/
+
 async function write(settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
-  const lines: string[] = []
-  const refused: Refusal[] = []
-  for (const [index, record] of records.entries()) {
-    try {
-      lines.push(lineOf(settings, record))
-    } catch (error) {
-      if (!(error instanceof PlatformError)) throw error
-      refused.push({ index, reason: error.message })
-    }
-  }
-  if (lines.length === 0) return { kind: 'done', refused }
-  const { token, url } = settings
+  const { encoded, refused } = encodeEach(records, (record) => lineOf(settings, record))
+  if (encoded.length === 0) return { kind: 'done', refused }
+  const { token } = settings
+  const url = addressOf(settings.url)
   const headers = { 'content-type': 'text/plain; charset=utf-8', ...(token !== undefined && { authorization: `Token ${token}` }) }
-  const answer = await send({ url: addressOf(url), headers, body: lines.join('\n') })
-  const outcome = judgeStatus(answer, (status) => ([400, 413, 422].includes(status) ? 'refused' : 'blocked'))
-  return outcome.kind === 'done' ? { kind: 'done', refused } : outcome
+  const answer = await send({ url: url.href, headers, body: encoded.map(({ value }) => value).join('\n') })
+  return isAcknowledgement(answer, url) ? { kind: 'done', refused } : failureOf(answer)
 }
 
-/** All servers take times for nanoseconds when they are told nothing else. */
-function addressOf({ texts }: Template): string {
+/** InfluxDB acknowledges with 204, and serves its web interface with 200. Some compatible servers acknowledge with an empty 200. */
+const isAcknowledgement = (answer: HttpAnswer, url: URL): boolean =>
+  answer.status === 204 ? !isOtherEndpoint(url) : isEmptySuccess(answer) && url.pathname.includes('/write')
+
+/** /ping answers 204 too. */
+const isOtherEndpoint = ({ pathname }: URL): boolean => /\/(ping|health|query)\/?$/.test(pathname)
+
+/** After a partial write, the accepted points are written again and replace themselves. */
+function failureOf(answer: HttpAnswer): WriteOutcome {
+  const { status, body } = answer
+  const reason = reasonOf(answer)
+  if (CONFIGURATION_ERROR.test(body)) return { kind: 'blocked', reason }
+  if (status === 400 || status === 422) return { kind: 'refused', reason }
+  if (status === 500 && OVERLOAD_ERROR.test(body)) return { kind: 'retry', reason }
+  return unrecognisedOutcome(answer, 'InfluxDB')
+}
+
+/** Without `precision`, all servers read timestamps as nanoseconds. */
+function addressOf({ texts }: Template): URL {
   const url = new URL(texts[0] as string)
   url.searchParams.delete('precision')
-  return url.href
+  return url
 }
 
-const NANOSECONDS = 1_000_000
-/** Between the places of two logs, so that records that are equally far in them come apart. */
-const LOG_STEP = 61_803
-
-/**
- * When the record was stored, in nanoseconds. The server keeps one point of a series for each time, and many messages are stored in one millisecond: its fraction
- * follows from the id of the record, so that each has a time of its own, and the same whenever it comes again.
- */
-function timeOf({ id, timeMs }: SinkRecord): string {
-  const [log, position] = id.split('-').slice(-2).map(Number) as [number, number]
-  return `${timeMs}${String((log * LOG_STEP + position) % NANOSECONDS).padStart(6, '0')}`
-}
-
-/** Throws invalid when the record has none of the fields, or what no line can hold. */
-function lineOf({ measurement, tags, fields }: Settings, record: SinkRecord): string {
-  const name = oneLine(fillTemplate(measurement, record, textOf))
-  const tagged = Object.entries(tags).flatMap(([tag, template]) => {
-    const value = oneLine(fillTemplate(template, record, textOf))
-    return value === '' ? [] : [`,${escapeName(tag)}=${escapeName(value)}`]
-  })
-  const measured = Object.entries(fields).flatMap(([field, template]) => {
-    const value = fieldValue(template, record)
-    return value === undefined ? [] : [`${escapeName(field)}=${value}`]
-  })
-  if (name === '') throw invalid('the measurement has no name')
-  // The server would take the line for a comment.
-  if (name.startsWith('#')) throw invalid(`the name of a measurement can't begin with "#": ${name}`)
-  if (measured.length === 0) throw invalid('the message has none of the fields')
-  return `${escapeName(name, /[, ]/g)}${tagged.join('')} ${measured.join(',')} ${timeOf(record)}`
-}
-
-/** A place alone keeps the type of its value. */
-function fieldValue(template: Template, record: SinkRecord): string | undefined {
-  const [place] = template.places
-  const isAlone = template.places.length === 1 && template.texts.every((text) => text === '')
-  const value = isAlone && place !== undefined ? valueAt(place, record) : fillTemplate(template, record, textOf)
-  if (value === undefined || value === null) return undefined
-  if (typeof value === 'number') return Number.isFinite(value) ? String(value) : undefined
-  if (typeof value === 'boolean') return String(value)
-  const text = textOf(value)
-  const isPayload = isAlone && place?.join('.') === 'payload'
-  return isPayload && /^-?\d{1,15}(\.\d+)?$/.test(text) ? text : `"${text.replaceAll(/[\\"]/g, '\\$&')}"`
-}
-
-const oneLine = (text: string): string => text.replaceAll(/[\r\n]+/g, ' ')
-const invalid = (message: string): PlatformError => new PlatformError(ERROR_CODES.invalid, message)
-
-/** A backslash stands for itself, but for what is behind it: at the end it would join the name with what follows. */
-function escapeName(text: string, marks = /[,= ]/g): string {
-  if (text.endsWith('\\')) throw invalid(`no name or tag can end with a backslash: ${text}`)
-  return oneLine(text).replaceAll(marks, '\\$&')
+function defects(settings: Settings): string[] {
+  const url = addressOf(settings.url)
+  return [
+    ...urlDefects(url.href),
+    ...(isOtherEndpoint(url) ? ['url: expected the write endpoint, such as /api/v2/write?org=o&bucket=b'] : []),
+    ...headerDefects('token', settings.token),
+    ...pointDefects(settings),
+  ]
 }
 
 export const INFLUXDB_SINK = sinkType({
@@ -113,6 +86,7 @@ export const INFLUXDB_SINK = sinkType({
   schema: SCHEMA,
   secrets: ['token'],
   batch: () => ({ records: 5000, waitMs: 1000 }),
-  open: (settings, services) => webSink(services, { timeoutMs: settings.timeout }, (records, send) => write(settings, records, send)),
-  preview: (settings, record) => ({ url: addressOf(settings.url), line: lineOf(settings, record) }),
+  open: (settings, services) => webSink(services, { timeoutMs: settings.timeout, ca: settings.ca }, (records, send) => write(settings, records, send)),
+  preview: (settings, record) => ({ url: addressOf(settings.url).href, line: lineOf(settings, record) }),
+  defects,
 })

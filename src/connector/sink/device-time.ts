@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Timestamps as devices send them: RFC 3339, or a count since 1970 in some unit. No step goes through a double, which cannot hold nanoseconds.
+import { parseRfc3339 } from '#base/text/rfc3339'
+import { plainDecimal } from '#base/value/number'
+import { numberIn } from './scalar.ts'
+
+export const TIME_UNITS = ['s', 'ms', 'us', 'ns'] as const
+export type TimeUnit = (typeof TIME_UNITS)[number]
+
+/** Decimal places down to a nanosecond. */
+const SCALES: Readonly<Record<TimeUnit, number>> = { s: 9, ms: 6, us: 3, ns: 0 }
+/** From September 2001 until 2286, a count of nanoseconds has 19 digits, so its length tells the unit of any count. */
+const NANOSECOND_DIGITS = 19
+
+/** Nanoseconds since 1970. Undefined for anything else than a timestamp, such as an uptime without `unit`. */
+export function epochNanoseconds(value: unknown, unit?: TimeUnit): bigint | undefined {
+  const count = numberIn(value)
+  if (count === undefined) return typeof value === 'string' ? fromRfc3339(value.trim()) : undefined
+  const [whole, fraction = ''] = plainDecimal(count)?.split('.') ?? []
+  if (whole === undefined) return undefined
+  const scale = unit === undefined ? NANOSECOND_DIGITS - whole.replace('-', '').length : SCALES[unit]
+  if (!Object.values(SCALES).includes(scale) || /[1-9]/.test(fraction.slice(scale))) return undefined
+  return BigInt(whole + fraction.slice(0, scale).padEnd(scale, '0'))
+}
+
+function fromRfc3339(text: string): bigint | undefined {
+  const [, seconds, fraction = '', zone = ''] = /^(.{19})(?:\.(\d{1,9}))?([Zz]|[+-]\d\d:?\d\d)$/.exec(text) ?? []
+  // strftime's %z writes no colon.
+  const ms = parseRfc3339(`${seconds}${zone.replace(/(\d\d)(\d\d)/, '$1:$2')}`)
+  return ms === undefined ? undefined : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fills the body template of a request. The content type decides how values are encoded, so that none can change the structure of the body.
+import { parseValue, stringifyValue } from '#base/value/json'
+import { payloadOf } from '#contract/record/payload'
+import { utf8Text } from '../scalar.ts'
+import type { SinkRecord } from '../sink.ts'
+import { fillTemplate, type Place, type Template, textOf } from '../template.ts'
+
+interface Body {
+  readonly contentType: string
+  readonly content: string | Buffer
+}
+
+/** `isQuoted`: the placeholder stands between double quotes. */
+type Encode = (value: unknown, isQuoted: boolean) => string
+
+export const JSON_TYPE = 'application/json'
+
+const asJson: Encode = (value, isQuoted) =>
+  isQuoted ? JSON.stringify(textOf(value)).slice(1, -1) : stringifyValue(Buffer.isBuffer(value) ? textOf(value) : (value ?? null))
+
+const asCsv: Encode = (value, isQuoted) => {
+  const text = utf8Text(value).replaceAll('"', '""')
+  return isQuoted || !/[",;\r\n]/.test(text) ? text : `"${text}"`
+}
+
+/** Every other content type gets JSON. */
+const ENCODINGS: readonly (readonly [contentType: RegExp, Encode])[] = [
+  [/^application\/x-www-form-urlencoded/i, (value) => encodeURIComponent(utf8Text(value))],
+  [/^[^;]*[/+](xml|html)\b/i, (value) => utf8Text(value).replaceAll(/[<>&"'\t\r\n]/g, (sign) => `&#${sign.charCodeAt(0)};`)],
+  [/^text\/csv/i, asCsv],
+  [/^text\/plain/i, (value, isQuoted) => (isQuoted ? asJson(value, true) : utf8Text(value))],
+]
+
+/** `contentType` is the configured one, if any. */
+export function requestBody(template: Template, record: SinkRecord, contentType: string | undefined): Body {
+  const { texts, places } = template
+  if (places.length === 1 && places.every(isPayload) && texts.join('').trim() === '')
+    return { contentType: contentType ?? payloadType(record), content: record.payload }
+  const encode = looksLikeJson(template) ? asJson : (ENCODINGS.find(([type]) => type.test(contentType ?? ''))?.[1] ?? asJson)
+  const quoted = quotedPlaces(template)
+  let at = 0
+  const content = fillTemplate(template, record, (value, place) => {
+    const isQuoted = quoted[at++] === true
+    const isDocument = encode === asJson && !isQuoted && isPayload(place) && record.json !== undefined
+    return encode(isDocument ? record.json : value, isQuoted)
+  })
+  return { contentType: contentType ?? JSON_TYPE, content }
+}
+
+/** A template that begins as JSON and is sent as JSON, but never becomes valid. */
+export function bodyDefects(template: Template, contentType = JSON_TYPE): string[] {
+  if (!looksLikeJson(template) || !/[/+]json\b/i.test(contentType)) return []
+  const quoted = quotedPlaces(template)
+  const sample = (value: string): string => template.texts.map((text, at) => (quoted[at] === false ? text + value : text)).join('')
+  // A placeholder may be a member's name, or a part of a number.
+  if (['""', '1'].some((value) => 'value' in parseValue(sample(value)))) return []
+  return ['body: the template is not valid JSON; correct it, or set another content-type in headers']
+}
+
+const isPayload = (place: Place): boolean => place.length === 1 && place[0] === 'payload'
+
+const looksLikeJson = ({ texts }: Template): boolean => /^\s*(\{|\[\s*["{[])/.test(texts[0] as string)
+
+function payloadType(record: SinkRecord): string {
+  if (record.json !== undefined) return JSON_TYPE
+  return typeof payloadOf(record) === 'string' ? 'text/plain; charset=utf-8' : 'application/octet-stream'
+}
+
+/** For each placeholder, whether it stands between double quotes. */
+function quotedPlaces({ texts }: Template): readonly boolean[] {
+  let isInside = false
+  return texts.slice(0, -1).map((text) => {
+    for (const _ of text.matchAll(/(?<!\\)(?:\\\\)*"/g)) isInside = !isInside
+    return isInside
+  })
+}
