@@ -2,7 +2,7 @@
 // Sinks as the runtime opens them, with the real ports of a node.
 import type { TestContext } from 'node:test'
 import type { SourceLimits } from '#base/port/source-client'
-import { NodeClock, NodeDisk, NodeHashing, NodeHttp } from '#runtime'
+import { NodeBackends, NodeClock, NodeDisk, NodeHashing, NodeHttp } from '#runtime'
 import type { Sink, SinkRecord, SinkServices, SinkType, WriteOutcome } from '../../../src/connector/sink/sink.ts'
 import { recordOf } from '../../unit/connector/sink-record.ts'
 import { until } from '../eventually.ts'
@@ -14,6 +14,7 @@ export async function openSink(context: TestContext, type: SinkType, settings: R
     name: 'test',
     cluster: 'c1',
     clock: new NodeClock(),
+    backends: new NodeBackends(),
     hashing: new NodeHashing(1),
     disk: await NodeDisk.open(temporaryDirectory(context)),
     http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits),

@@ -78,3 +78,22 @@ export async function startOpensearch(context: TestContext): Promise<UserServer 
   }
   return await launch(context, directory, port, [program], { env, ...owner })
 }
+
+/** Debian's version, which is too old for the table that the sink creates. */
+export async function startClickhouse(context: TestContext): Promise<UserServer | undefined> {
+  const program = find(context, 'clickhouse-server', '/usr/sbin/clickhouse-server', '/usr/bin/clickhouse-server')
+  if (program === undefined) return undefined
+  const [directory, port] = [temporaryDirectory(context), await freePort()]
+  const file = join(directory, 'config.xml')
+  writeFileSync(
+    file,
+    `<yandex>
+      <logger><level>fatal</level><console>1</console></logger>
+      <listen_host>127.0.0.1</listen_host><http_port>${port}</http_port>
+      <path>${directory}/</path><timezone>UTC</timezone><mark_cache_size>10000000</mark_cache_size>
+      <profiles><default/></profiles><quotas><default/></quotas>
+      <users><default><password/><networks><ip>127.0.0.1</ip></networks><profile>default</profile><quota>default</quota></default></users>
+    </yandex>`,
+  )
+  return await launch(context, directory, port, [program, `--config-file=${file}`])
+}

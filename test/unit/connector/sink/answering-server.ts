@@ -6,11 +6,12 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
 import type { SourceLimits } from '#base/port/source-client'
-import { NodeHttp } from '#runtime'
+import { NodeBackends, NodeClock, NodeHashing, NodeHttp } from '#runtime'
 import type { Sink, SinkServices, SinkType } from '../../../../src/connector/sink/sink.ts'
 
 export interface Answer {
   readonly status: number
+  readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
 }
 
@@ -18,8 +19,8 @@ export interface Answer {
 export async function startAnswering(context: TestContext, answer: (request: IncomingMessage, body: string) => Answer): Promise<string> {
   const server = createServer((request, response) => {
     void text(request).then((asked) => {
-      const { status, body } = answer(request, asked)
-      response.writeHead(status, { 'content-type': 'application/json' }).end(body)
+      const { status, headers, body } = answer(request, asked)
+      response.writeHead(status, { 'content-type': 'application/json', ...headers }).end(body)
     })
   })
   server.listen(0, '127.0.0.1')
@@ -33,7 +34,7 @@ export async function startAnswering(context: TestContext, answer: (request: Inc
 
 /** A sink with the real client. */
 export function openOverHttp(context: TestContext, type: SinkType, settings: Readonly<Record<string, unknown>>): Sink {
-  const services = { http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits) } as unknown as SinkServices
+  const services = { clock: new NodeClock(), hashing: new NodeHashing(1), backends: new NodeBackends(), http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits) } as unknown as SinkServices
   const sink = type.open(type.schema.parse(settings), services)
   context.after(() => sink.close())
   return sink

@@ -56,7 +56,7 @@ it('answers say whether time, the set-up or a message has to change', async (con
     assert.equal(outcome.kind, kind, index)
   }
   for (const [status, kind] of [
-    [200, 'retry'],
+    [500, 'suspect'],
     [401, 'blocked'],
     [404, 'blocked'],
     [413, 'refused'],

@@ -20,7 +20,7 @@ async function open(
 }
 
 const records = [
-  recordOf('plant/1', { temp: 20.5 }, { id: '7a7a7a7a-3-1' }),
+  recordOf('plant/1', { temp: 20.5 }, { id: '7a7a7a7a-3-1', properties: { userProperties: [['unit', 'C'], ['unit', 'K']] } }),
   recordOf('plant/2', 'text\nof two lines', { id: '7a7a7a7a-3-7', fields: { room: 'hall' } }),
   recordOf('plant/3', Buffer.from([0, 255]), { id: '7a7a7a7a-3-9', retain: true }),
 ]
@@ -61,6 +61,7 @@ it('a Parquet file has the messages with their types', async (context) => {
     payload: '{"temp":20.5}',
     payload_bytes: null,
     fields: null,
+    properties: '[["unit","C"],["unit","K"]]',
   })
   assert.deepEqual([rows[1]?.['fields'], rows[2]?.['payload'], rows[2]?.['retain']], ['{"room":"hall"}', null, true])
   assert.deepEqual(Buffer.from(rows[2]?.['payload_bytes'] as Uint8Array), Buffer.from([0, 255]))

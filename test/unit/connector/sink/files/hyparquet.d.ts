@@ -4,5 +4,7 @@ declare module 'hyparquet' {
   export function parquetReadObjects(options: {
     readonly file: ArrayBuffer
     readonly utf8: boolean
+    readonly columns?: readonly string[]
+    readonly parsers?: { stringFromBytes(bytes: Uint8Array): unknown }
   }): Promise<readonly Readonly<Record<string, unknown>>[]>
 }

@@ -4,6 +4,7 @@ import { it } from 'node:test'
 import type { HttpOutcome, HttpRequest } from '#base/port/http'
 import { HTTP_SINK } from '../../../../../src/connector/sink/http/http-sink.ts'
 import type { SinkServices } from '../../../../../src/connector/sink/sink.ts'
+import { refusedOf } from '../../../../cluster/sinks/open-sink.ts'
 import { recordOf } from '../../sink-record.ts'
 
 const answer = (status: number, body = ''): HttpOutcome => ({ kind: 'answered', status, contentType: '', body })
@@ -21,7 +22,7 @@ function open(settings: Readonly<Record<string, unknown>>, outcome = answer(200)
 
 it('a message is sent whole, with its id', async () => {
   const { sink, requests } = open({ headers: { 'x-room': '${payload.room}' } })
-  assert.deepEqual(await sink.write([recordOf('a/b', { room: 'hall' })]), { kind: 'done' })
+  assert.deepEqual(await sink.write([recordOf('a/b', { room: 'hall' })]), { kind: 'done', refused: [] })
   const [request] = requests
   assert.equal(request?.headers['idempotency-key'], '7a7a7a7a-3-42')
   assert.equal(request?.headers['x-room'], 'hall')
@@ -44,14 +45,15 @@ it('a value can change neither the path, nor the JSON, nor the headers', async (
   await sink.write([recordOf('t', { room })])
   assert.equal(requests[0]?.url, 'http://hook.test/rooms/..%2Fx%3Fa%3D%22b%22')
   assert.deepEqual(JSON.parse(String(requests[0]?.body)), { r: room, s: `in ${room}` })
-  for (const bad of [{ room: '..' }, { room: '' }, {}]) assert.equal((await sink.write([recordOf('t', bad)])).kind, 'refused')
+  const bad = [{ room: '..' }, { room: '' }, { room: '\ud83c' }, {}].map((payload) => recordOf('t', payload))
+  assert.deepEqual(await refusedOf(sink, bad), [0, 1, 2, 3])
   const headers = open({ headers: { 'x-room': '${payload.room}' } })
-  assert.equal((await headers.sink.write([recordOf('t', { room: 'a\r\nhost: b' })])).kind, 'refused')
+  assert.deepEqual(await refusedOf(headers.sink, [recordOf('t', { room: 'a\r\nhost: b' })]), [0])
   assert.equal(requests.length + headers.requests.length, 1)
 })
 
 it('an answer says whether time, the set-up or the message has to change', async () => {
-  const kinds = { 204: 'done', 301: 'blocked', 400: 'refused', 401: 'blocked', 404: 'blocked', 422: 'refused', 429: 'retry', 503: 'retry' }
+  const kinds = { 204: 'done', 301: 'blocked', 400: 'refused', 401: 'blocked', 404: 'blocked', 422: 'refused', 429: 'retry', 500: 'suspect', 503: 'retry' }
   for (const [status, kind] of Object.entries(kinds))
     assert.equal((await open({}, answer(Number(status))).sink.write([recordOf('t', '')])).kind, kind, status)
   const down = open({}, { kind: 'failed', reason: 'ECONNREFUSED' })
@@ -61,4 +63,19 @@ it('an answer says whether time, the set-up or the message has to change', async
 it('addresses whose host a message would choose, or that only the machine knows, are refused when they are written', () => {
   for (const url of ['ftp://a/b', 'http://${payload.host}/', 'http://a${topic}', 'http://169.254.7.7/x', 'http://[fe80::1]/'])
     assert.equal(HTTP_SINK.schema.safeParse({ url }).success, false, url)
+})
+
+it('values in a body are encoded for its content type', async () => {
+  for (const [type, body, expected] of [
+    ['application/json', '{"data":${payload},"none":${payload.x}}', '{"data":{"v":"a&\\"<"},"none":null}'],
+    ['application/x-www-form-urlencoded', 'v=${payload.v}&q=${qos}', 'v=a%26%22%3C&q=1'],
+    ['application/soap+xml', '<v>${payload.v}</v>', '<v>a&#38;&#34;&#60;</v>'],
+    ['text/csv', '${qos},${payload.v}', '1,"a&""<"'],
+    ['text/plain', 'Alarm in ${payload.v}', 'Alarm in a&"<'],
+    ['text/plain', '{"v":${payload.v}}', '{"v":"a&\\"<"}'],
+  ]) {
+    const { sink, requests } = open({ body, headers: { 'Content-Type': type } })
+    await sink.write([recordOf('t', { v: 'a&"<' })])
+    assert.deepEqual([requests[0]?.headers['content-type'], requests[0]?.body], [type, expected])
+  }
 })

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { S3_SINK } from '../../../src/connector/sink/files/s3-sink.ts'
-import { askS3, createBucket, startSeaweedfs } from './message-servers.ts'
-import { openSink, recordAt } from './open-sink.ts'
+import { S3_SINK } from '../../../../src/connector/sink/files/s3-sink.ts'
+import { askS3, createBucket, startSeaweedfs } from '../message-servers.ts'
+import { openSink, recordAt } from '../open-sink.ts'
+import type { DestinationOptions } from './adapter.ts'
+import { behindRateLimiter } from './rate-limiter.ts'
+import { FORMATS } from './record-files.ts'
+import { sinkContract } from './sink-contract.ts'
 
 test('a bucket gets each batch as one object, and its answers say what has to change', async (context) => {
   const server = await startSeaweedfs(context)
@@ -12,8 +16,8 @@ test('a bucket gets each batch as one object, and its answers say what has to ch
   const ask = (method: string, path: string): Promise<Response> => askS3(server, method, path)
   await createBucket(server, 'plant')
   const settings = { url: `${host}/plant/mqtt/`, access_key: 'writer', secret_key: 'secret' }
-  const names = async (): Promise<readonly string[]> =>
-    [...(await (await ask('GET', '/plant?list-type=2')).text()).matchAll(/<Key>([^<]*)/g)].map(([, name]) => name as string)
+  const names = async (prefix: string): Promise<readonly string[]> =>
+    [...(await (await ask('GET', `/plant?list-type=2&prefix=${prefix}/`)).text()).matchAll(/<Key>([^<]*)/g)].map(([, name]) => name as string)
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
   await part('the same batch is the same object, another one never replaces it', async (at) => {
@@ -21,7 +25,7 @@ test('a bucket gets each batch as one object, and its answers say what has to ch
     const records = [1, 2, 3, 4].map((position) => recordAt(position))
     for (const some of [records, records, [records[0]!, records[2]!, records[3]!]])
       assert.deepEqual(await sink.write(some), { kind: 'done' })
-    const found = await names()
+    const found = await names('mqtt')
     assert.equal(found.length, 2, found.join())
     for (const name of found) assert.match(name, /^mqtt\/2026-01-31\/7a7a7a7a-3-1_4_[\da-f]{8}\.jsonl$/)
     const texts = await Promise.all(found.map(async (name) => (await ask('GET', `/plant/${name}`)).text()))
@@ -51,11 +55,24 @@ test('a bucket gets each batch as one object, and its answers say what has to ch
     }
   })
 
-  await part('Parquet files are written too, and a server that is gone gets them later', async (at) => {
-    const sink = await openSink(at, S3_SINK, { ...settings, format: 'parquet' })
-    assert.equal((await sink.write([recordAt(5)])).kind, 'done')
-    assert.equal((await names()).filter((name) => name.endsWith('.parquet')).length, 1)
-    server.process.kill('SIGKILL')
-    assert.equal((await sink.write([recordAt(6)])).kind, 'retry')
-  })
+  for (const [format, { expected, read }] of Object.entries(FORMATS)) {
+    const readObject = async (key: string) => read(Buffer.from(await (await ask('GET', `/plant/${key}`)).arrayBuffer()))
+    const destination = ({ name, port }: DestinationOptions) => ({
+      settings: { ...settings, url: `http://127.0.0.1:${port}/plant/${name}`, format },
+      read: async () => (await Promise.all((await names(name)).map(readObject))).flat(),
+    })
+    await part(`the contract holds with ${format}`, (at) =>
+      sinkContract(at, {
+        type: S3_SINK,
+        port: server.port,
+        destination,
+        expected,
+        deduplicates: true,
+        shortTimeout: { timeout: '1s' },
+        columns: { omitted: 'payloads are stored whole' },
+        poison: { omitted: 'S3 refuses no object for its content' },
+        throttled: behindRateLimiter(at, destination),
+      }),
+    )
+  }
 })

@@ -1,9 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
+import { isUtf8 } from 'node:buffer'
 import { type TestContext, test } from 'node:test'
-import { INFLUXDB_SINK } from '../../../src/connector/sink/influxdb/influxdb-sink.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
-import { startInfluxdb, startVictoriaMetrics } from './web-servers.ts'
+import { INFLUXDB_SINK } from '../../../../src/connector/sink/influxdb/influxdb-sink.ts'
+import { openSink, recordAt, writePatiently } from '../open-sink.ts'
+import { startInfluxdb, startVictoriaMetrics } from '../web-servers.ts'
+import { until } from '../../eventually.ts'
+import type { ColumnCases, DestinationOptions } from './adapter.ts'
+import { behindRateLimiter } from './rate-limiter.ts'
+import { parseDigits } from './record-files.ts'
+import { sinkContract } from './sink-contract.ts'
+
+const digits = (number: string) => ({ number })
+/** By the template of the field. */
+const FIELDS: ColumnCases = {
+  '${payload.v}': [['21', digits('21')], ['21.5', digits('21.5')], ['1E+3', digits('1000')], ['9007199254740993', /integer field/], ['12E45678', /float field/], ['"warm"', /conflict/], ['null', /none of the fields/]],
+  '${payload.v}i': [['-9007199254740993', digits('-9007199254740993')], ['21.0', digits('21')], ['21.5', /64-bit/], ['9223372036854775808', /64-bit/]],
+  '"${payload.v}"': [['89490200001234567891', '89490200001234567891'], ['"a\\nb"', 'a\nb'], ['"\\ud83c"', /surrogate/]],
+}
 
 const ROOM = { measurement: 'rooms', tags: { room: '${payload.room}' }, fields: { temp: '${payload.temp}', note: '${payload.note}' } }
 
@@ -19,7 +33,7 @@ test('InfluxDB has a point for each message, and its answers say what has to cha
       headers,
       body: new URLSearchParams({ q }),
     })
-    const { results, error } = (await response.json()) as {
+    const { results, error } = parseDigits(await response.text()) as {
       readonly error?: string
       readonly results?: readonly { readonly series?: readonly { readonly values: readonly (readonly unknown[])[] }[] }[]
     }
@@ -30,9 +44,32 @@ test('InfluxDB has a point for each message, and its answers say what has to cha
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
   await part('a missing database and a login are of the set-up', async (at) => {
-    for (const wrong of [url, url.replace('secret', 'wrong')])
+    for (const wrong of [url, `${address}/write`, `${address}/`, url.replace('secret', 'wrong')])
       assert.equal((await (await openSink(at, INFLUXDB_SINK, { url: wrong, ...ROOM })).write([recordAt(1)])).kind, 'blocked', wrong)
     await ask('create database plant')
+  })
+
+  const measurement = ({ name, port }: DestinationOptions, fields: Readonly<Record<string, string>>) => ({
+    settings: { url: `http://root:secret@127.0.0.1:${port}/write?db=plant`, measurement: name, fields },
+    read: async () => (await ask(`select v from ${name}`)).map(([, value]) => value),
+  })
+  const destination = (options: DestinationOptions) => measurement(options, { v: '"${payload}"' })
+  await sinkContract(context, {
+    type: INFLUXDB_SINK,
+    port: server.port,
+    destination,
+    expected: ({ bytes }) => bytes.toString(isUtf8(bytes) ? 'utf8' : 'base64'),
+    deduplicates: true,
+    shortTimeout: { timeout: '1s' },
+    columns: { cases: FIELDS, destination: (options, v) => measurement(options, { v }) },
+    poison: (options) => ({ ...measurement(options, { v: '"${payload}"', n: '${payload.v}' }), payload: '{"v":"warm"}', reason: /conflict/ }),
+    throttled: behindRateLimiter(context, destination),
+  })
+
+  await part("a point takes the device's time, to the nanosecond", async (at) => {
+    const sink = await openSink(at, INFLUXDB_SINK, { url, measurement: 'timed', fields: { v: '${qos}' }, time: '${payload}' })
+    await sink.write([recordAt(1, '1700000000.25'), recordAt(2, '1700000001123456789')])
+    assert.deepEqual((await ask('select v from timed')).map(([time]) => time), ['1700000000250000000', '1700000001123456789'].map(digits))
   })
 
   await part('messages of one millisecond stay apart, and repeats change nothing', async (at) => {
@@ -41,7 +78,7 @@ test('InfluxDB has a point for each message, and its answers say what has to cha
     for (const some of [records, records, records.slice(1)]) assert.deepEqual(await sink.write(some), { kind: 'done', refused: [] })
     assert.deepEqual(
       (await ask('select temp from rooms')).map(([, temp]) => temp),
-      [1, 2, 3],
+      ['1', '2', '3'].map(digits),
     )
     await ask('drop measurement rooms')
   })
@@ -63,14 +100,12 @@ test('InfluxDB has a point for each message, and its answers say what has to cha
     assert.deepEqual(outcome.kind === 'done' && outcome.refused?.map(({ index }) => index), [0, 1, 2, 3])
   })
 
-  await part('a value of another type, and a batch that is too large, are refused', async (at) => {
+  await part('a batch that is too large is refused', async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, ...ROOM })
-    assert.equal((await sink.write([recordAt(1), recordAt(2, { temp: 'warm' })])).kind, 'refused')
-    assert.equal((await sink.write([recordAt(2, { temp: 'warm' })])).kind, 'refused')
     const long = [4, 5].map((position) => recordAt(position, { note: 'x'.repeat(60_000) }))
     assert.equal((await sink.write(long)).kind, 'refused')
     for (const record of long) assert.equal((await sink.write([record])).kind, 'done')
-    assert.equal((await ask('select * from rooms')).length, 3)
+    assert.equal((await ask('select * from rooms')).length, 2)
   })
 
   await part('a server that is gone gets them later', async (at) => {
@@ -91,12 +126,11 @@ test('VictoriaMetrics has a sample for each message', async (context) => {
   const sink = await openSink(context, INFLUXDB_SINK, { url: `${address}/write?db=plant`, ...ROOM })
   const records = [1, 2, 3].map((position) => recordAt(position, { temp: position, room: 'a b\\c' }, { timeMs: Date.now() }))
   assert.deepEqual(await sink.write(records), { kind: 'done', refused: [] })
-  let text = ''
   // New series are found a moment after they were written.
-  while (text === '') {
+  const text = await until(async () => {
     await fetch(`${address}/internal/force_flush`)
-    text = await (await fetch(`${address}/api/v1/export?match[]=rooms_temp`)).text()
-  }
+    return (await (await fetch(`${address}/api/v1/export?match[]=rooms_temp`)).text()) || false
+  })
   const { metric, values } = JSON.parse(text) as { readonly metric: object; readonly values: readonly number[] }
   assert.deepEqual(metric, { __name__: 'rooms_temp', db: 'plant', room: 'a b\\c' })
   assert.deepEqual([...values].sort(), [1, 2, 3])
