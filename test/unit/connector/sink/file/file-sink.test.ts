@@ -27,7 +27,10 @@ it('each message is a line; what a crash left of one is replaced', async (contex
   appendFileSync(join(directory, 'export/all.jsonl'), '{"topic":"half')
   const second = FILE_SINK.open(settings, services)
   await second.write([recordOf('d', 4)])
-  await second.close()
   assert.deepEqual(topics(), ['a', 'b', 'c', 'd'])
+  // The file is rotated away, and another connector names it too.
+  rmSync(join(directory, 'export/all.jsonl'))
+  await Promise.all([second.write([recordOf('e', 5)]), FILE_SINK.open(settings, services).write([recordOf('f', 6)])])
+  assert.deepEqual(topics(), ['e', 'f'])
   for (const file of ['../x', '/etc/x', 'a/b', '.x']) assert.equal(FILE_SINK.schema.safeParse({ file }).success, false)
 })
