@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Expressions over a message, in the Common Expression Language: payload.temp > 30 && topic.startsWith('plant/'). What one costs is bounded, whatever the message holds.
-import { withDoubles } from '#base/value/value'
+
 import type { ASTNode, Compiled, Environment } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import { LinearRegex } from '#base/text/linear-regex'
+import { withDoubles } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
 

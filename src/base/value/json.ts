@@ -23,7 +23,8 @@ export function parseValue(input: Buffer | string): { readonly value: Value } | 
   const kind = scan(text)
   if (kind === 'deep') return { error: `nested more than ${DEPTH_MAX} levels deep` }
   try {
-    const value: unknown = kind === 'plain' ? JSON.parse(text) : parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue })
+    const value: unknown =
+      kind === 'plain' ? JSON.parse(text) : parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue })
     return { value: value as Value }
   } catch (error) {
     return { error: messageOf(error) }

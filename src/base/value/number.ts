@@ -17,7 +17,10 @@ export function plainDecimal(number: Numeric): string | undefined {
   if (digits.length + Math.abs(Number(exponent)) > DIGITS_MAX) return undefined
   const point = whole.length + Number(exponent)
   if (point <= 0) return `${sign}0.${'0'.repeat(-point)}${digits}`
-  const integer = digits.slice(0, point).padEnd(point, '0').replace(/^0+(?=\d)/, '')
+  const integer = digits
+    .slice(0, point)
+    .padEnd(point, '0')
+    .replace(/^0+(?=\d)/, '')
   return point >= digits.length ? `${sign}${integer}` : `${sign}${integer}.${digits.slice(point)}`
 }
 

@@ -19,7 +19,10 @@ export interface Encoded<T> {
 }
 
 /** Turns the RecordErrors of `encode` into refusals. */
-export function encodeEach<T>(records: readonly SinkRecord[], encode: (record: SinkRecord) => T): { encoded: Encoded<T>[]; refused: Refusal[] } {
+export function encodeEach<T>(
+  records: readonly SinkRecord[],
+  encode: (record: SinkRecord) => T,
+): { encoded: Encoded<T>[]; refused: Refusal[] } {
   const encoded: Encoded<T>[] = []
   const refused: Refusal[] = []
   for (const [index, record] of records.entries()) {

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads values as the scalar types of a typed destination, without changing them.
-import { numberText, toBigInt } from '#base/value/number'
+import { type Numeric, numberText, toBigInt } from '#base/value/number'
 import { ExactNumber, isExactNumber } from '#base/value/value'
 import { RecordError } from './record-error.ts'
 import { textOf } from './template.ts'
 
-type Numeric = number | bigint | ExactNumber
-
-export const isNumeric = (value: unknown): value is Numeric => typeof value === 'number' || typeof value === 'bigint' || isExactNumber(value)
+export const isNumeric = (value: unknown): value is Numeric =>
+  typeof value === 'number' || typeof value === 'bigint' || isExactNumber(value)
 
 /** What printf and its kin write: padding, a plus sign, leading zeros, no digit on one side of the point, a NUL terminator. */
 const PRINTED_NUMBER = /^\s*(?:\+|(-))?(?=\.?\d)(\d*)(?:\.(\d*))?([eE][+-]?\d+)?[\s\0]*$/

@@ -22,7 +22,9 @@ export class S3Backend implements Backend {
   }
 
   async put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    await this.#bucket.put(this.#prefix + name, 'application/octet-stream', parts, signal).catch((error: unknown) => this.#explainCut(error, name, signal))
+    await this.#bucket
+      .put(this.#prefix + name, 'application/octet-stream', parts, signal)
+      .catch((error: unknown) => this.#explainCut(error, name, signal))
   }
 
   async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {

@@ -58,41 +58,52 @@ function nonNullConverter(name: string, parameters: string): Convert {
 
 const numeric = (value: unknown): ReturnType<typeof numberIn> => (typeof value === 'boolean' ? Number(value) : numberIn(value))
 
-const toFloat = (bits: 32 | 64): Convert => (value) => {
-  const number = numeric(value)
-  return number !== undefined && fitsFloat(number, bits) ? number : undefined
-}
+const toFloat =
+  (bits: 32 | 64): Convert =>
+  (value) => {
+    const number = numeric(value)
+    return number !== undefined && fitsFloat(number, bits) ? number : undefined
+  }
 
-const toDecimal = (precision: number, scale: number): Convert => (value) => {
-  const number = numberIn(value)
-  const [whole, fraction = ''] = (number === undefined ? undefined : plainDecimal(number))?.split('.') ?? []
-  if (whole === undefined || whole.replace(/^-?0*/, '').length > precision - scale || /[1-9]/.test(fraction.slice(scale))) return undefined
-  const kept = fraction.slice(0, scale)
-  return new ExactNumber(kept === '' ? whole : `${whole}.${kept}`)
-}
+const toDecimal =
+  (precision: number, scale: number): Convert =>
+  (value) => {
+    const number = numberIn(value)
+    const [whole, fraction = ''] = (number === undefined ? undefined : plainDecimal(number))?.split('.') ?? []
+    if (whole === undefined || whole.replace(/^-?0*/, '').length > precision - scale || /[1-9]/.test(fraction.slice(scale)))
+      return undefined
+    const kept = fraction.slice(0, scale)
+    return new ExactNumber(kept === '' ? whole : `${whole}.${kept}`)
+  }
 
 /** A Unix time is sent as RFC 3339, because the server would count it in the column's own unit. */
-const toTime = (stepNs: bigint, [fromNs, untilNs]: readonly [bigint, bigint]): Convert => (value) => {
-  const fits = (ns: bigint): boolean => ns >= fromNs && ns < untilNs && ns % stepNs === 0n
-  if (typeof value === 'string' && numberIn(value) === undefined) {
-    // The server applies the column's time zone, and parses or rejects other formats.
-    const ns = epochNanoseconds(value) ?? epochNanoseconds(`${value}Z`) ?? epochNanoseconds(`${value}T00:00:00Z`)
-    return (ns === undefined ? !/^(\d{4}-\d\d-\d\d([T ]\d\d:\d\d:\d\d[.\d]*Z?)?)?$/.test(value) : fits(ns)) ? value : undefined
+const toTime =
+  (stepNs: bigint, [fromNs, untilNs]: readonly [bigint, bigint]): Convert =>
+  (value) => {
+    const fits = (ns: bigint): boolean => ns >= fromNs && ns < untilNs && ns % stepNs === 0n
+    if (typeof value === 'string' && numberIn(value) === undefined) {
+      // The server applies the column's time zone, and parses or rejects other formats.
+      const ns = epochNanoseconds(value) ?? epochNanoseconds(`${value}Z`) ?? epochNanoseconds(`${value}T00:00:00Z`)
+      return (ns === undefined ? !/^(\d{4}-\d\d-\d\d([T ]\d\d:\d\d:\d\d[.\d]*Z?)?)?$/.test(value) : fits(ns)) ? value : undefined
+    }
+    const ns = value === 0 ? 0n : epochNanoseconds(value)
+    if (ns === undefined || ns < 0n || !fits(ns)) return undefined
+    const text = formatRfc3339(Number(ns / SECOND_NS) * 1000)
+    return stepNs === DAY_NS ? text.slice(0, 10) : `${text.slice(0, 20)}${String(ns % SECOND_NS).padStart(9, '0')}Z`
   }
-  const ns = value === 0 ? 0n : epochNanoseconds(value)
-  if (ns === undefined || ns < 0n || !fits(ns)) return undefined
-  const text = formatRfc3339(Number(ns / SECOND_NS) * 1000)
-  return stepNs === DAY_NS ? text.slice(0, 10) : `${text.slice(0, 20)}${String(ns % SECOND_NS).padStart(9, '0')}Z`
-}
 
-const toArray = (convert: Convert): Convert => (value) => {
-  if (!Array.isArray(value)) return undefined
-  const items = value.map(convert)
-  return items.includes(undefined) ? undefined : items
-}
+const toArray =
+  (convert: Convert): Convert =>
+  (value) => {
+    if (!Array.isArray(value)) return undefined
+    const items = value.map(convert)
+    return items.includes(undefined) ? undefined : items
+  }
 
-const toMap = (convert: Convert): Convert => (value) => {
-  if (!isValueObject(value)) return undefined
-  const entries = Object.entries(value).map(([key, item]) => [key, convert(item)] as const)
-  return entries.some(([, item]) => item === undefined) ? undefined : Object.fromEntries(entries)
-}
+const toMap =
+  (convert: Convert): Convert =>
+  (value) => {
+    if (!isValueObject(value)) return undefined
+    const entries = Object.entries(value).map(([key, item]) => [key, convert(item)] as const)
+    return entries.some(([, item]) => item === undefined) ? undefined : Object.fromEntries(entries)
+  }

@@ -56,7 +56,9 @@ export function rowOf(record: SinkRecord, columns: Columns): Row {
   if (keepsPayload && metadata['payload_base64'] !== '' && !columns.has('payload_base64'))
     throw new RecordError('the payload is not UTF-8, and the table has no column payload_base64')
   if (!hasValue && [...columns].some(([name, { hasDefault }]) => !hasDefault && !Object.hasOwn(metadata, name)))
-    throw new RecordError(isValueObject(record.json) ? 'no member of the payload matches a column' : 'the payload is not a valid JSON object')
+    throw new RecordError(
+      isValueObject(record.json) ? 'no member of the payload matches a column' : 'the payload is not a valid JSON object',
+    )
   return Object.fromEntries(row)
 }
 

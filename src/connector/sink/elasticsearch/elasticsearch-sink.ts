@@ -17,7 +17,12 @@ const SCHEMA = z.strictObject({
   ),
   index: TEMPLATE.prefault('mqtt-messages').describe('The index or data stream. It may depend on the message: mqtt-${topic.0}'),
   api_key: z.string().min(1).optional().describe('Key of the API, as the server encodes it, instead of a user and password.'),
-  split_payload: z.boolean().default(true).describe('Payloads other than JSON objects go to payloadText and payloadNumber, because one field cannot hold objects and scalars. With false, all go to payload.'),
+  split_payload: z
+    .boolean()
+    .default(true)
+    .describe(
+      'Payloads other than JSON objects go to payloadText and payloadNumber, because one field cannot hold objects and scalars. With false, all go to payload.',
+    ),
   ca: AUTHORITY,
   timeout: DURATION.prefault('30s').describe('Messages without an answer are written again after this time.'),
 })
@@ -102,7 +107,8 @@ function itemKind({ status, error }: Item, isIndexPerRecord: boolean): WriteOutc
 
 /** A closed index, the shard limit, a broken alias and a missing pipeline have status 400 like a bad document. */
 const isIndexError = (error: Item['error']): boolean =>
-  /^(index_closed|validation)_exception$/.test(error?.type ?? '') || /^(no write index is defined|pipeline with id)/.test(error?.reason ?? '')
+  /^(index_closed|validation)_exception$/.test(error?.type ?? '') ||
+  /^(no write index is defined|pipeline with id)/.test(error?.reason ?? '')
 
 function defects({ url, index, api_key }: Settings): string[] {
   const name = index.texts.join('x')
@@ -121,7 +127,9 @@ export const ELASTICSEARCH_SINK = sinkType({
   secrets: ['api_key'],
   batch: () => ({ records: 500, waitMs: 1000 }),
   open: (settings, services) =>
-    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, answerBytesMax: ANSWER_BYTES_MAX }, (records, send) => write(settings, records, send)),
+    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, answerBytesMax: ANSWER_BYTES_MAX }, (records, send) =>
+      write(settings, records, send),
+    ),
   preview: linesOf,
   defects,
 })

@@ -38,7 +38,13 @@ async function write(settings: Settings, records: readonly SinkRecord[], send: S
   const { encoded, refused } = encodeEach(records, (record) => requestOf(settings, record))
   const [first] = encoded
   if (first === undefined) return { kind: 'done', refused }
-  const answer = await send(combine(settings, first.record, encoded.map(({ value }) => value)))
+  const answer = await send(
+    combine(
+      settings,
+      first.record,
+      encoded.map(({ value }) => value),
+    ),
+  )
   if (answer.status >= 200 && answer.status < 300) return { kind: 'done', refused }
   return { kind: failureKind(answer.status, settings), reason: reasonOf(answer) }
 }
@@ -53,7 +59,9 @@ function failureKind(status: number, { url, headers }: Settings): 'refused' | 's
 
 /** Throws a RecordError when the record lacks what the URL or a header needs. */
 function requestOf({ method, url, headers, body }: Settings, record: SinkRecord): WebRequest {
-  const filled = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), fillTemplate(value, record, headerText)]))
+  const filled = Object.fromEntries(
+    Object.entries(headers).map(([name, value]) => [name.toLowerCase(), fillTemplate(value, record, headerText)]),
+  )
   const { contentType, content } =
     body === undefined ? { contentType: JSON_TYPE, content: recordJsonText(record) } : requestBody(body, record, filled['content-type'])
   return { method, url: fillTemplate(url, record, urlComponent), headers: { 'content-type': contentType, ...filled }, body: content }
@@ -105,7 +113,9 @@ export const HTTP_SINK = sinkType({
   secrets: ['headers'],
   batch: (settings) => (settings.array && !needsOne(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
   open: (settings, services) =>
-    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, connectionsMax: 16 }, (records, send) => write(settings, records, send)),
+    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, connectionsMax: 16 }, (records, send) =>
+      write(settings, records, send),
+    ),
   preview,
   defects,
 })

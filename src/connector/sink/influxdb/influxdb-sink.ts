@@ -25,7 +25,9 @@ const SCHEMA = z.strictObject({
   fields: NAMED.refine((fields) => Object.keys(fields).length > 0, 'expected at least one field')
     .describe('What is measured: { temp = "${payload.temp}" }. Numbers are floats; "${payload.count}i" is a 64-bit integer.')
     .meta({ examples: [{ temp: '${payload.temp}' }] }),
-  time: TEMPLATE.optional().describe('Timestamp of the point, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.'),
+  time: TEMPLATE.optional().describe(
+    'Timestamp of the point, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.',
+  ),
   time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
   ca: AUTHORITY,
   timeout: DURATION.prefault('10s').describe('A request without an answer is repeated after this time.'),
@@ -33,7 +35,8 @@ const SCHEMA = z.strictObject({
 type Settings = z.output<typeof SCHEMA>
 
 /** These errors come with the status of a bad point (400) or of any failure (500). */
-const CONFIGURATION_ERROR = /"(error|message)":\s*"(database is required|retention policy not found|(please provide either|missing) (org|bucket|query)|bucket required)/i
+const CONFIGURATION_ERROR =
+  /"(error|message)":\s*"(database is required|retention policy not found|(please provide either|missing) (org|bucket|query)|bucket required)/i
 const OVERLOAD_ERROR = /timeout|cache.max|no space left|queue is full|engine is closed/
 
 async function write(settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
@@ -86,7 +89,8 @@ export const INFLUXDB_SINK = sinkType({
   schema: SCHEMA,
   secrets: ['token'],
   batch: () => ({ records: 5000, waitMs: 1000 }),
-  open: (settings, services) => webSink(services, { timeoutMs: settings.timeout, ca: settings.ca }, (records, send) => write(settings, records, send)),
+  open: (settings, services) =>
+    webSink(services, { timeoutMs: settings.timeout, ca: settings.ca }, (records, send) => write(settings, records, send)),
   preview: (settings, record) => ({ url: addressOf(settings.url).href, line: lineOf(settings, record) }),
   defects,
 })

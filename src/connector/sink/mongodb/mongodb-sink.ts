@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as documents into a collection of MongoDB. The id of a record is the id of its document, so that none is there twice.
-import { withDoubles } from '#base/value/value'
+
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { withDoubles } from '#base/value/value'
 import { payloadOf } from '#contract/record/payload'
 import { recordJson } from '../record-json.ts'
 import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'

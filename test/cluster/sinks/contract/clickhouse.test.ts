@@ -11,18 +11,69 @@ import { sinkContract } from './sink-contract.ts'
 
 const MISFIT = /does not fit the column v/
 const COLUMNS: ColumnCases = {
-  UInt8: [['255', '255'], ['21.0', '21'], ['"7"', '7'], ['true', '1'], ['256', MISFIT], ['-1', MISFIT], ['21.5', MISFIT], ['null', MISFIT]],
-  Int64: [['-9007199254740993', '-9007199254740993'], ['1e3', '1000'], ['9223372036854775808', MISFIT]],
+  UInt8: [
+    ['255', '255'],
+    ['21.0', '21'],
+    ['"7"', '7'],
+    ['true', '1'],
+    ['256', MISFIT],
+    ['-1', MISFIT],
+    ['21.5', MISFIT],
+    ['null', MISFIT],
+  ],
+  Int64: [
+    ['-9007199254740993', '-9007199254740993'],
+    ['1e3', '1000'],
+    ['9223372036854775808', MISFIT],
+  ],
   UInt64: [['18446744073709551615', '18446744073709551615']],
-  'Nullable(Int16)': [['null', '\\N'], ['-5', '-5'], ['40000', MISFIT]],
-  Float32: [['21.5', '21.5'], ['16777217', MISFIT], ['1e39', MISFIT]],
-  Float64: [['48.137154', '48.137154'], ['9007199254740993', MISFIT], ['12E45678', MISFIT]],
-  'Decimal(18, 2)': [['1234567890123456.78', '1234567890123456.78'], ['1.250', '1.25'], ['1.255', MISFIT], ['1e16', MISFIT]],
-  String: [['"温度"', '温度'], ['21.0', '21.0'], ['{"a":9007199254740993}', '{"a":9007199254740993}']],
-  'FixedString(2)': [['"ab"', 'ab'], ['"abc"', /Code: 131/]],
-  Date: [['"2026-01-31"', '2026-01-31'], ['"1960-01-01"', MISFIT], ['"2026-02-30"', MISFIT]],
-  DateTime: [['1769851800', '2026-01-31 09:30:00'], ['1769851801000', '2026-01-31 09:30:01'], ['"2026-01-31T10:30:02+01:00"', '2026-01-31 09:30:02'], ['"2026-01-31 09:30:03"', '2026-01-31 09:30:03'], ['1769851800500', MISFIT], ['"2200-01-01T00:00:00Z"', MISFIT]],
-  'Array(UInt8)': [['[1,2]', '[1,2]'], ['[1,300]', MISFIT]],
+  'Nullable(Int16)': [
+    ['null', '\\N'],
+    ['-5', '-5'],
+    ['40000', MISFIT],
+  ],
+  Float32: [
+    ['21.5', '21.5'],
+    ['16777217', MISFIT],
+    ['1e39', MISFIT],
+  ],
+  Float64: [
+    ['48.137154', '48.137154'],
+    ['9007199254740993', MISFIT],
+    ['12E45678', MISFIT],
+  ],
+  'Decimal(18, 2)': [
+    ['1234567890123456.78', '1234567890123456.78'],
+    ['1.250', '1.25'],
+    ['1.255', MISFIT],
+    ['1e16', MISFIT],
+  ],
+  String: [
+    ['"温度"', '温度'],
+    ['21.0', '21.0'],
+    ['{"a":9007199254740993}', '{"a":9007199254740993}'],
+  ],
+  'FixedString(2)': [
+    ['"ab"', 'ab'],
+    ['"abc"', /Code: 131/],
+  ],
+  Date: [
+    ['"2026-01-31"', '2026-01-31'],
+    ['"1960-01-01"', MISFIT],
+    ['"2026-02-30"', MISFIT],
+  ],
+  DateTime: [
+    ['1769851800', '2026-01-31 09:30:00'],
+    ['1769851801000', '2026-01-31 09:30:01'],
+    ['"2026-01-31T10:30:02+01:00"', '2026-01-31 09:30:02'],
+    ['"2026-01-31 09:30:03"', '2026-01-31 09:30:03'],
+    ['1769851800500', MISFIT],
+    ['"2200-01-01T00:00:00Z"', MISFIT],
+  ],
+  'Array(UInt8)': [
+    ['[1,2]', '[1,2]'],
+    ['[1,300]', MISFIT],
+  ],
 }
 
 test('the ClickHouse sink keeps the contract', async (context) => {
@@ -55,7 +106,10 @@ test('the ClickHouse sink keeps the contract', async (context) => {
     shortTimeout: { timeout: '1s' },
     columns: {
       cases: COLUMNS,
-      destination: async (options, column) => ({ settings: await table(options, `v ${column}`), read: () => query(`select v from ${options.name} final`) }),
+      destination: async (options, column) => ({
+        settings: await table(options, `v ${column}`),
+        read: () => query(`select v from ${options.name} final`),
+      }),
     },
     poison: async (options) => ({ ...(await destination(options)), payload: '{"state":"ajar"}', reason: /ajar/ }),
     throttled: behindRateLimiter(context, destination),
@@ -66,7 +120,10 @@ test('the ClickHouse sink keeps the contract', async (context) => {
     const payloads = [{ id: 'pump-7', time: 1_700_000_000, temp: 20, mqtt_id: 'forged' }, { temp: 21 }, '{"temp":NaN}', { other: 1 }]
     const records = payloads.map((payload, position) => recordAt(position, payload))
     assert.deepEqual(await refusedOf(await openSink(part, CLICKHOUSE_SINK, settings), records), [2, 3])
-    assert.deepEqual(await query('select * from own order by temp'), ['pump-7\t2023-11-14 22:13:20\t7a7a7a7a-3-0\t20', '7a7a7a7a-3-1\t2026-01-31 09:30:00\t7a7a7a7a-3-1\t21'])
+    assert.deepEqual(await query('select * from own order by temp'), [
+      'pump-7\t2023-11-14 22:13:20\t7a7a7a7a-3-0\t20',
+      '7a7a7a7a-3-1\t2026-01-31 09:30:00\t7a7a7a7a-3-1\t21',
+    ])
   })
 
   await context.test('a wrong password or database blocks the connector', async (part) => {

@@ -26,8 +26,18 @@ async function listen(context: TestContext, server: Server): Promise<number> {
 }
 
 const BODIES = {
-  'arrays of messages': { settings: { array: true }, poisonStatus: 500, expected: enveloped, read: (body: Buffer) => parseDigits<Envelope[]>(body.toString()).map(payloadIn) },
-  'bare payloads': { settings: { body: '${payload}' }, poisonStatus: 422, expected: ({ bytes }: DevicePayload) => bytes, read: (body: Buffer) => [body] },
+  'arrays of messages': {
+    settings: { array: true },
+    poisonStatus: 500,
+    expected: enveloped,
+    read: (body: Buffer) => parseDigits<Envelope[]>(body.toString()).map(payloadIn),
+  },
+  'bare payloads': {
+    settings: { body: '${payload}' },
+    poisonStatus: 422,
+    expected: ({ bytes }: DevicePayload) => bytes,
+    read: (body: Buffer) => [body],
+  },
 }
 
 for (const [title, { settings, poisonStatus, expected, read }] of Object.entries(BODIES))
@@ -64,10 +74,19 @@ test('a private certificate is accepted only with ca, and only for its host name
   const command = 'req -x509 -newkey ed25519 -nodes -keyout key.pem -out cert.pem -subj /CN=sink -addext subjectAltName=IP:127.0.0.1'
   execFileSync('openssl', command.split(' '), { cwd: directory, stdio: 'ignore' })
   const [key, ca] = ['key.pem', 'cert.pem'].map((name) => readFileSync(join(directory, name), 'utf8'))
-  const port = await listen(context, createTlsServer({ key, cert: ca }, (_request, response) => response.writeHead(200, { etag: '"1"' }).end()))
-  for (const [type, login] of [[HTTP_SINK, {}], [S3_SINK, { access_key: 'a', secret_key: 'b' }]] as const) {
+  const port = await listen(
+    context,
+    createTlsServer({ key, cert: ca }, (_request, response) => response.writeHead(200, { etag: '"1"' }).end()),
+  )
+  for (const [type, login] of [
+    [HTTP_SINK, {}],
+    [S3_SINK, { access_key: 'a', secret_key: 'b' }],
+  ] as const) {
     const kindAt = async (host: string, trust: object): Promise<string> =>
       (await (await openSink(context, type, { url: `https://${host}:${port}/in`, ...login, ...trust })).write([recordAt(1)])).kind
-    assert.deepEqual([await kindAt('127.0.0.1', { ca }), await kindAt('127.0.0.1', {}), await kindAt('localhost', { ca })], ['done', 'blocked', 'blocked'])
+    assert.deepEqual(
+      [await kindAt('127.0.0.1', { ca }), await kindAt('127.0.0.1', {}), await kindAt('localhost', { ca })],
+      ['done', 'blocked', 'blocked'],
+    )
   }
 })

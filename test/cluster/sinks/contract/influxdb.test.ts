@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { isUtf8 } from 'node:buffer'
 import { type TestContext, test } from 'node:test'
 import { INFLUXDB_SINK } from '../../../../src/connector/sink/influxdb/influxdb-sink.ts'
+import { until } from '../../eventually.ts'
 import { openSink, recordAt, writePatiently } from '../open-sink.ts'
 import { startInfluxdb, startVictoriaMetrics } from '../web-servers.ts'
-import { until } from '../../eventually.ts'
 import type { ColumnCases, DestinationOptions } from './adapter.ts'
 import { behindRateLimiter } from './rate-limiter.ts'
 import { parseDigits } from './record-files.ts'
@@ -14,9 +14,26 @@ import { sinkContract } from './sink-contract.ts'
 const digits = (number: string) => ({ number })
 /** By the template of the field. */
 const FIELDS: ColumnCases = {
-  '${payload.v}': [['21', digits('21')], ['21.5', digits('21.5')], ['1E+3', digits('1000')], ['9007199254740993', /integer field/], ['12E45678', /float field/], ['"warm"', /conflict/], ['null', /none of the fields/]],
-  '${payload.v}i': [['-9007199254740993', digits('-9007199254740993')], ['21.0', digits('21')], ['21.5', /64-bit/], ['9223372036854775808', /64-bit/]],
-  '"${payload.v}"': [['89490200001234567891', '89490200001234567891'], ['"a\\nb"', 'a\nb'], ['"\\ud83c"', /surrogate/]],
+  '${payload.v}': [
+    ['21', digits('21')],
+    ['21.5', digits('21.5')],
+    ['1E+3', digits('1000')],
+    ['9007199254740993', /integer field/],
+    ['12E45678', /float field/],
+    ['"warm"', /conflict/],
+    ['null', /none of the fields/],
+  ],
+  '${payload.v}i': [
+    ['-9007199254740993', digits('-9007199254740993')],
+    ['21.0', digits('21')],
+    ['21.5', /64-bit/],
+    ['9223372036854775808', /64-bit/],
+  ],
+  '"${payload.v}"': [
+    ['89490200001234567891', '89490200001234567891'],
+    ['"a\\nb"', 'a\nb'],
+    ['"\\ud83c"', /surrogate/],
+  ],
 }
 
 const ROOM = { measurement: 'rooms', tags: { room: '${payload.room}' }, fields: { temp: '${payload.temp}', note: '${payload.note}' } }
@@ -62,14 +79,21 @@ test('InfluxDB has a point for each message, and its answers say what has to cha
     deduplicates: true,
     shortTimeout: { timeout: '1s' },
     columns: { cases: FIELDS, destination: (options, v) => measurement(options, { v }) },
-    poison: (options) => ({ ...measurement(options, { v: '"${payload}"', n: '${payload.v}' }), payload: '{"v":"warm"}', reason: /conflict/ }),
+    poison: (options) => ({
+      ...measurement(options, { v: '"${payload}"', n: '${payload.v}' }),
+      payload: '{"v":"warm"}',
+      reason: /conflict/,
+    }),
     throttled: behindRateLimiter(context, destination),
   })
 
   await part("a point takes the device's time, to the nanosecond", async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, measurement: 'timed', fields: { v: '${qos}' }, time: '${payload}' })
     await sink.write([recordAt(1, '1700000000.25'), recordAt(2, '1700000001123456789')])
-    assert.deepEqual((await ask('select v from timed')).map(([time]) => time), ['1700000000250000000', '1700000001123456789'].map(digits))
+    assert.deepEqual(
+      (await ask('select v from timed')).map(([time]) => time),
+      ['1700000000250000000', '1700000001123456789'].map(digits),
+    )
   })
 
   await part('messages of one millisecond stay apart, and repeats change nothing', async (at) => {

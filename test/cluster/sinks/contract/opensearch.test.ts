@@ -12,10 +12,23 @@ import { sinkContract } from './sink-contract.ts'
 const MISFIT = /parsing_exception/
 /** Read back from doc values, which hold what was indexed. */
 const MAPPINGS: ColumnCases = {
-  long: [['9007199254740993', { number: '9007199254740993' }], ['9223372036854775808', MISFIT]],
-  double: [['48.137154', { number: '48.137154' }], ['12E45678', MISFIT]],
-  keyword: [['21.0', '21.0'], ['89490200001234567891', '89490200001234567891'], ['{"a":1}', MISFIT]],
-  date: [['1769851800123', '2026-01-31T09:30:00.123Z'], ['"soon"', MISFIT]],
+  long: [
+    ['9007199254740993', { number: '9007199254740993' }],
+    ['9223372036854775808', MISFIT],
+  ],
+  double: [
+    ['48.137154', { number: '48.137154' }],
+    ['12E45678', MISFIT],
+  ],
+  keyword: [
+    ['21.0', '21.0'],
+    ['89490200001234567891', '89490200001234567891'],
+    ['{"a":1}', MISFIT],
+  ],
+  date: [
+    ['1769851800123', '2026-01-31T09:30:00.123Z'],
+    ['"soon"', MISFIT],
+  ],
 }
 
 interface Hit {
@@ -42,7 +55,8 @@ test('OpenSearch has each message once, and its answers say what has to change',
     await ask('POST', `/${index}/_refresh`)
     return parseDigits<{ hits: { hits: Hit[] } }>(await (await fetch(`${url}/${index}/_search?size=100${query}`)).text()).hits.hits
   }
-  const indexed = async (index: string, field: string) => (await hits(index, `&docvalue_fields=${field}`)).map(({ fields }) => fields[field]?.[0])
+  const indexed = async (index: string, field: string) =>
+    (await hits(index, `&docvalue_fields=${field}`)).map(({ fields }) => fields[field]?.[0])
   const destination = async ({ name, port }: DestinationOptions, definition = {}) => {
     await ask('PUT', `/${name}`, definition)
     return {

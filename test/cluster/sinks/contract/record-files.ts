@@ -5,17 +5,21 @@ import type { DevicePayload } from './payloads.ts'
 
 /** Every number becomes `{ number: DIGITS }`. */
 export const parseDigits = <T = unknown>(json: string): T =>
-  JSON.parse(json, (_key, value: unknown, context?: { readonly source: string }) => (typeof value === 'number' ? { number: context?.source } : value))
+  JSON.parse(json, (_key, value: unknown, context?: { readonly source: string }) =>
+    typeof value === 'number' ? { number: context?.source } : value,
+  )
 
 export interface Envelope {
   readonly payload?: unknown
   readonly payloadBase64?: string
 }
 
-export const payloadIn = ({ payload, payloadBase64 }: Envelope): unknown => (payloadBase64 === undefined ? payload : Buffer.from(payloadBase64, 'base64'))
+export const payloadIn = ({ payload, payloadBase64 }: Envelope): unknown =>
+  payloadBase64 === undefined ? payload : Buffer.from(payloadBase64, 'base64')
 
 /** What `payloadIn` returns for a payload. */
-export const enveloped = ({ json, bytes }: DevicePayload): unknown => (json !== undefined ? parseDigits(json) : isUtf8(bytes) ? bytes.toString() : bytes)
+export const enveloped = ({ json, bytes }: DevicePayload): unknown =>
+  json !== undefined ? parseDigits(json) : isUtf8(bytes) ? bytes.toString() : bytes
 
 export const linesIn = (text: string): readonly string[] => text.split(/[\r\n]/).slice(0, -1)
 
@@ -30,7 +34,12 @@ export const FORMATS = {
       const { parquetReadObjects } = await import('hyparquet')
       // The reader's own decoder drops a byte order mark.
       const parsers = { stringFromBytes: (bytes: Uint8Array) => bytes }
-      const rows = await parquetReadObjects({ file: new Uint8Array(file).buffer, utf8: false, columns: ['payload', 'payload_bytes'], parsers })
+      const rows = await parquetReadObjects({
+        file: new Uint8Array(file).buffer,
+        utf8: false,
+        columns: ['payload', 'payload_bytes'],
+        parsers,
+      })
       return rows.map((row) => Buffer.from((row['payload'] ?? row['payload_bytes']) as Uint8Array))
     },
   },

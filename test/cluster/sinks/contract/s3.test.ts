@@ -17,7 +17,9 @@ test('a bucket gets each batch as one object, and its answers say what has to ch
   await createBucket(server, 'plant')
   const settings = { url: `${host}/plant/mqtt/`, access_key: 'writer', secret_key: 'secret' }
   const names = async (prefix: string): Promise<readonly string[]> =>
-    [...(await (await ask('GET', `/plant?list-type=2&prefix=${prefix}/`)).text()).matchAll(/<Key>([^<]*)/g)].map(([, name]) => name as string)
+    [...(await (await ask('GET', `/plant?list-type=2&prefix=${prefix}/`)).text()).matchAll(/<Key>([^<]*)/g)].map(
+      ([, name]) => name as string,
+    )
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
   await part('the same batch is the same object, another one never replaces it', async (at) => {

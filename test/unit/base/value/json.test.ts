@@ -20,5 +20,8 @@ it('a number is converted exactly or not at all', () => {
     ['9007199254740993', '9007199254740993', 9_007_199_254_740_993n, undefined],
     ['12E45678', undefined, undefined, undefined],
   ] as const)
-    assert.deepEqual([plainDecimal, toBigInt, toDouble].map((convert) => convert(new ExactNumber(text))), expected)
+    assert.deepEqual(
+      [plainDecimal, toBigInt, toDouble].map((convert) => convert(new ExactNumber(text))),
+      expected,
+    )
 })

@@ -34,7 +34,12 @@ export async function startAnswering(context: TestContext, answer: (request: Inc
 
 /** A sink with the real client. */
 export function openOverHttp(context: TestContext, type: SinkType, settings: Readonly<Record<string, unknown>>): Sink {
-  const services = { clock: new NodeClock(), hashing: new NodeHashing(1), backends: new NodeBackends(), http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits) } as unknown as SinkServices
+  const services = {
+    clock: new NodeClock(),
+    hashing: new NodeHashing(1),
+    backends: new NodeBackends(),
+    http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits),
+  } as unknown as SinkServices
   const sink = type.open(type.schema.parse(settings), services)
   context.after(() => sink.close())
   return sink

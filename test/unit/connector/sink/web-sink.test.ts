@@ -12,16 +12,31 @@ import { openOverHttp, startAnswering } from './answering-server.ts'
 const POINT = { measurement: 'm', fields: { v: '${payload}' } }
 
 it('no database takes the 200 of another service for an acknowledgement', async (context) => {
-  const sinks = [[INFLUXDB_SINK, POINT], [CLICKHOUSE_SINK, {}], [ELASTICSEARCH_SINK, {}], [S3_SINK, { access_key: 'a', secret_key: 'b' }]] as const
+  const sinks = [
+    [INFLUXDB_SINK, POINT],
+    [CLICKHOUSE_SINK, {}],
+    [ELASTICSEARCH_SINK, {}],
+    [S3_SINK, { access_key: 'a', secret_key: 'b' }],
+  ] as const
   for (const answer of [{}, { body: 'Ok.\n' }, { body: '{"items":[]}' }, { body: '<html></html>', headers: { etag: '"1"' } }]) {
     const url = await startAnswering(context, () => ({ status: 200, ...answer }))
     for (const [type, settings] of sinks)
-      assert.equal((await openOverHttp(context, type, { url, ...settings }).write([recordOf('t', '1')])).kind, 'blocked', `${type.type} ${answer.body}`)
+      assert.equal(
+        (await openOverHttp(context, type, { url, ...settings }).write([recordOf('t', '1')])).kind,
+        'blocked',
+        `${type.type} ${answer.body}`,
+      )
   }
 })
 
 it('Retry-After is honoured for up to five minutes', async (context) => {
-  const waits = { '7': 7000, 'Fri, 31 Dec 2100 23:59:59 GMT': 300_000, 'Fri, 31 Dec 1999 23:59:59 GMT': undefined, '0': undefined, soon: undefined }
+  const waits = {
+    '7': 7000,
+    'Fri, 31 Dec 2100 23:59:59 GMT': 300_000,
+    'Fri, 31 Dec 1999 23:59:59 GMT': undefined,
+    '0': undefined,
+    soon: undefined,
+  }
   for (const [header, afterMs] of Object.entries(waits)) {
     const url = await startAnswering(context, () => ({ status: 429, headers: { 'retry-after': header } }))
     const outcome = await openOverHttp(context, HTTP_SINK, { url }).write([recordOf('t', '1')])
@@ -38,5 +53,8 @@ it('settings that can never work are named', () => {
     [ELASTICSEARCH_SINK, { url: 'http://a.test:9200,b.test:9200', index: 'MQTT-${topic.0}' }, ['url', 'index']],
     [CLICKHOUSE_SINK, { url: 'http://user:100%@db.test' }, ['url']],
   ] as const)
-    assert.deepEqual(type.defects?.(type.schema.parse({ url: 'http://db.test', ...settings })).map((defect) => defect.split(':')[0]), keys)
+    assert.deepEqual(
+      type.defects?.(type.schema.parse({ url: 'http://db.test', ...settings })).map((defect) => defect.split(':')[0]),
+      keys,
+    )
 })

@@ -7,8 +7,22 @@ import { recordOf } from '../../sink-record.ts'
 import { type Answer, openOverHttp, startAnswering } from '../answering-server.ts'
 
 const failure = (code: number): Answer => ({ status: 500, body: `Code: ${code}. DB::Exception: as documented (version 25.8)` })
-const COLUMNS = { id: 'String', topic: 'LowCardinality(String)', time: "DateTime64(3, 'UTC')", qos: 'UInt8', retain: 'Bool', payload: 'String', payload_base64: 'String', temp: 'Float64' }
-const DESCRIPTION: Answer = { status: 200, body: Object.entries(COLUMNS).map(([name, type]) => `${JSON.stringify({ name, type, default_type: '' })}\n`).join('') }
+const COLUMNS = {
+  id: 'String',
+  topic: 'LowCardinality(String)',
+  time: "DateTime64(3, 'UTC')",
+  qos: 'UInt8',
+  retain: 'Bool',
+  payload: 'String',
+  payload_base64: 'String',
+  temp: 'Float64',
+}
+const DESCRIPTION: Answer = {
+  status: 200,
+  body: Object.entries(COLUMNS)
+    .map(([name, type]) => `${JSON.stringify({ name, type, default_type: '' })}\n`)
+    .join(''),
+}
 
 it('a missing table is made, and a batch has the same token when it comes again', async (context) => {
   const inserts: { readonly token: string | null; readonly rows: readonly Readonly<Record<string, unknown>>[] }[] = []

@@ -20,7 +20,19 @@ async function open(
 }
 
 const records = [
-  recordOf('plant/1', { temp: 20.5 }, { id: '7a7a7a7a-3-1', properties: { userProperties: [['unit', 'C'], ['unit', 'K']] } }),
+  recordOf(
+    'plant/1',
+    { temp: 20.5 },
+    {
+      id: '7a7a7a7a-3-1',
+      properties: {
+        userProperties: [
+          ['unit', 'C'],
+          ['unit', 'K'],
+        ],
+      },
+    },
+  ),
   recordOf('plant/2', 'text\nof two lines', { id: '7a7a7a7a-3-7', fields: { room: 'hall' } }),
   recordOf('plant/3', Buffer.from([0, 255]), { id: '7a7a7a7a-3-9', retain: true }),
 ]

@@ -53,7 +53,17 @@ it('a value can change neither the path, nor the JSON, nor the headers', async (
 })
 
 it('an answer says whether time, the set-up or the message has to change', async () => {
-  const kinds = { 204: 'done', 301: 'blocked', 400: 'refused', 401: 'blocked', 404: 'blocked', 422: 'refused', 429: 'retry', 500: 'suspect', 503: 'retry' }
+  const kinds = {
+    204: 'done',
+    301: 'blocked',
+    400: 'refused',
+    401: 'blocked',
+    404: 'blocked',
+    422: 'refused',
+    429: 'retry',
+    500: 'suspect',
+    503: 'retry',
+  }
   for (const [status, kind] of Object.entries(kinds))
     assert.equal((await open({}, answer(Number(status))).sink.write([recordOf('t', '')])).kind, kind, status)
   const down = open({}, { kind: 'failed', reason: 'ECONNREFUSED' })

@@ -26,7 +26,9 @@ it('a message is a point; names and texts can not end what they stand in', async
     recordOf('plant/3', { temp: 1.5, note: '7' }),
   ]
   const outcome = await INFLUXDB_SINK.open(settings, services).write(records)
-  assert.deepEqual(outcome.kind === 'done' && outcome.refused?.map(({ index, reason }) => [index, reason]), [[1, 'the message has none of the fields']])
+  assert.deepEqual(outcome.kind === 'done' && outcome.refused?.map(({ index, reason }) => [index, reason]), [
+    [1, 'the message has none of the fields'],
+  ])
   assert.equal(requests[0]?.url, 'http://influx.test/write?db=d')
   assert.deepEqual(String(requests[0]?.body).split('\n'), [
     'plant\\ a,room=x\\,y\\=1\\ z\\ plant\\ temp\\=9 temp=21,note="a \\"b\\" \\\\",ok=true 1769851800000185451',
@@ -40,7 +42,16 @@ function lineFor(payload: string, settings: Readonly<Record<string, unknown>> = 
 }
 
 it('a bare payload is a number however it was printed, and a failed reading is refused', () => {
-  const fields = { ' 7.5': '7.5', '21.50\r\n': '21.50', '1e-05': '1e-05', '+3': '3', '-.5': '-0.5', '007': '7', '\ufeff4\0': '4', '1.2.3': '"1.2.3"' }
+  const fields = {
+    ' 7.5': '7.5',
+    '21.50\r\n': '21.50',
+    '1e-05': '1e-05',
+    '+3': '3',
+    '-.5': '-0.5',
+    '007': '7',
+    '\ufeff4\0': '4',
+    '1.2.3': '"1.2.3"',
+  }
   for (const [payload, value] of Object.entries(fields)) assert.equal(lineFor(payload)[1], `v=${value}`)
   for (const payload of ['nan', '-Inf\n', '']) assert.throws(() => lineFor(payload), /is not a reading/)
   for (const payload of ['9007199254740993', '1e-999']) assert.throws(() => lineFor(payload), /does not fit a float/)
