@@ -18,19 +18,14 @@ type Settings = z.output<typeof SCHEMA>
 const DIRECTORY = 'export'
 const LOOK_BACK_BYTES = 64 * 1024
 
-/** One append at a time per disk: two connectors may name the same file. */
-const APPENDS = new WeakMap<Disk, Slots>()
-
 class FileSink implements Sink {
   readonly #path: string
   readonly #disk: Disk
-  readonly #appends: Slots
+  readonly #appends = new Slots(1)
 
   constructor({ file }: Settings, disk: Disk) {
     this.#path = `${DIRECTORY}/${file}`
     this.#disk = disk
-    this.#appends = APPENDS.get(disk) ?? new Slots(1)
-    APPENDS.set(disk, this.#appends)
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {

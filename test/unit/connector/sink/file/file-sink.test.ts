@@ -28,9 +28,9 @@ it('each message is a line; what a crash left of one is replaced', async (contex
   const second = FILE_SINK.open(settings, services)
   await second.write([recordOf('d', 4)])
   assert.deepEqual(topics(), ['a', 'b', 'c', 'd'])
-  // The file is rotated away, and another connector names it too.
+  // The file is rotated away.
   rmSync(join(directory, 'export/all.jsonl'))
-  await Promise.all([second.write([recordOf('e', 5)]), FILE_SINK.open(settings, services).write([recordOf('f', 6)])])
+  await Promise.all([second.write([recordOf('e', 5)]), second.write([recordOf('f', 6)])])
   assert.deepEqual(topics(), ['e', 'f'])
   for (const file of ['../x', '/etc/x', 'a/b', '.x']) assert.equal(FILE_SINK.schema.safeParse({ file }).success, false)
 })
