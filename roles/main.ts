@@ -144,8 +144,8 @@ async function finished(work: Promise<string>): Promise<number> {
 }
 
 /** The configuration, or the end of the process with all that is wrong with it. */
-function load(options: ConfigOptions): LoadedConfig {
-  return accepted(read(options))
+function load(options: ConfigOptions, requiredSecrets?: readonly string[]): LoadedConfig {
+  return accepted(read(options, requiredSecrets))
 }
 
 /** The same with a look into what only a node needs. */
@@ -159,8 +159,8 @@ function accepted(reading: ConfigReading): LoadedConfig {
   process.exit(EXIT.usage)
 }
 
-function read(options: ConfigOptions): ConfigReading {
-  return readConfig(options, { environment: process.env, readFile: (name) => readFileSync(name) })
+function read(options: ConfigOptions, requiredSecrets?: readonly string[]): ConfigReading {
+  return readConfig(options, { environment: process.env, readFile: (name) => readFileSync(name), requiredSecrets })
 }
 
 /** Ends the process when there can be no file. */
@@ -203,12 +203,12 @@ function shell(): Shell {
   const { env: environment, stdin: input, stdout: output, stderr: errors } = process
   // `robustmq ctl … | head` ends when head does.
   output.on('error', () => process.exit(EXIT.clean))
-  return openShell({ environment, input, output, errors }, (options) => load(options).config)
+  return openShell({ environment, input, output, errors }, (options) => load(options, []).config)
 }
 
 async function administer(command: CtlCommand): Promise<boolean> {
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
-  const { config } = await withAssignedId(new NodeFileReader(), load(command.options))
+  const { config } = await withAssignedId(new NodeFileReader(), load(command.options, ['cluster.secret', 'cluster.join_token']))
   const { runOperatorCommand } = await import('./command/ctl.ts')
   try {
     return await runOperatorCommand(command, config, {

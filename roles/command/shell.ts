@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the operator's commands need of the outside: the terminal, the file of logins, and a node's own configuration.
+import { hasReference } from '#base/secret/reference'
 import { onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -59,7 +60,9 @@ async function nodeOf({ httpHost, httpPort, dataPath, roles, admin }: Config): P
   const url = `${admin.tls ? 'https' : 'http'}://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
   const directory = onlyServesClients(roles) ? `${dataPath}/broker` : dataPath
   const { text: token, problem } = await readCredential(`${directory}/${ADMIN_TOKEN_FILE}`)
-  const password = admin.password || (await readCredential(`${directory}/${ADMIN_PASSWORD_FILE}`)).text
+  // A shell often lacks the node's variables, and then the token alone must do.
+  const configured = hasReference(admin.password) ? '' : admin.password
+  const password = configured || (await readCredential(`${directory}/${ADMIN_PASSWORD_FILE}`)).text
   return { url, token, password, problem: problem ?? `The node at ${url} does not use the data in ${dataPath}` }
 }
 

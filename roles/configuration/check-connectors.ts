@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Looks into the [[connector]] tables of a configuration. What they may hold follows from their types, which only the connectors know.
-import { type LoadedConfig, sourceInTable } from '#base/config/load'
+import { type LoadedConfig } from '#base/config/load'
+import { sourceInTable } from '#base/config/setting'
 import { formatSource } from '#base/config/problem'
 import { rowPath } from '#base/config/schema'
 import { checkTable } from '#connector'

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the configuration from where the command line says it is. At the start, and again at each reload.
+import type { SecretSources } from '#base/config/resolve-secrets'
 import { parse, TomlError } from 'smol-toml'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
@@ -14,15 +15,15 @@ export type ConfigReading =
   /** All that is wrong, a line for each. */
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
 
-export interface ConfigSources {
+export interface ConfigSources extends SecretSources {
   readonly environment: Readonly<Record<string, string | undefined>>
-  readFile(name: string): Uint8Array
+  readonly readFile: (name: string) => Uint8Array
 }
 
-export function readConfig({ file: name, settings, runtime }: ConfigOptions, { environment, readFile }: ConfigSources): ConfigReading {
-  const file = name === undefined ? undefined : openFile(name, readFile)
+export function readConfig({ file: name, settings, runtime }: ConfigOptions, sources: ConfigSources): ConfigReading {
+  const file = name === undefined ? undefined : openFile(name, sources.readFile)
   if (typeof file === 'string') return { kind: 'refused', problems: [file] }
-  const outcome = loadConfig({ file, runtime, environment, settings })
+  const outcome = loadConfig({ ...sources, file, runtime, settings })
   return outcome.kind === 'loaded' ? outcome : { kind: 'refused', problems: outcome.problems.map(formatProblem) }
 }
 

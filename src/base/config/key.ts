@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The kinds of configuration keys: what each accepts, and how its values are written.
+import { MASK } from '../secret/mask.ts'
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
@@ -7,11 +8,11 @@ import { listed, plain, spelling } from './text/plain.ts'
 import { formatSize, parseSize } from './text/size.ts'
 
 /** What is accepted as a value, and how it is written. */
-interface Kind<T> {
+export interface Kind<T> {
   /** Completes 'expected …'. */
   readonly expected: string
-  /** Its values are shown to nobody: not in messages, not in what is printed. */
-  readonly secret?: boolean
+  /** Present when values may hold secrets or references to them; see secret-key.ts. */
+  readonly secret?: { readonly isPublicUrl: boolean; readonly isDeferred: boolean; readonly pattern: { test(text: string): boolean } }
   /** Its values are paths of files, which may begin with the home directory. */
   readonly path?: boolean
   /** What is wrong with a value that is not accepted, where that is known. Takes the place of `expected`. */
@@ -28,6 +29,8 @@ export interface Key<T> extends Kind<T> {
   /** What the key does, in one line. */
   readonly text: string
   readonly default: T
+  /** The default in words, where it depends on other keys. */
+  readonly defaultText?: string
   /** A change takes effect on SIGHUP; else with the next start. */
   readonly reload: boolean
   /** Recorded with the data at the first start. A later start with another value is refused. */
@@ -117,20 +120,20 @@ export const shownValue = (value: unknown): string => (typeof value === 'number'
 export type OtherKeys = Readonly<Record<string, unknown>>
 
 /** `V` is a value as TOML writes it. */
-interface KeyOptions<V> {
+export interface KeyOptions<V> {
   readonly text: string
   readonly default: V
   readonly reload?: boolean
   readonly fixed?: boolean
 }
 
-interface ColumnOptions<V> {
+export interface ColumnOptions<V> {
   readonly text: string
   readonly example: V
 }
 
 /** Each kind makes a key of a section when it is given a default, and a key of a table when it is given an example. */
-function entry<T>(options: KeyOptions<unknown> | ColumnOptions<unknown>, kind: Kind<T>): Key<T> | Column<T> {
+export function entry<T>(options: KeyOptions<unknown> | ColumnOptions<unknown>, kind: Kind<T>): Key<T> | Column<T> {
   const { text } = options
   const accepted = (value: unknown): T => must(kind.parse(value), 'a default or example is a value that its own key accepts')
   if ('example' in options) return { ...kind, text, example: accepted(options.example), presence: 'required' }
@@ -142,34 +145,28 @@ interface TextRange {
   readonly pattern: { test(text: string): boolean }
   /** The pattern in words. */
   readonly expected: string
-  readonly secret?: boolean
   readonly path?: boolean
   explain?(value: string): string | undefined
 }
 
-const HIDDEN_TEXT = '…'
-/** What is shown in place of a secret. No secret may be this, or a printed configuration that is used as it is would let everybody in. */
-export const HIDDEN = `"${HIDDEN_TEXT}"`
-const HIDDEN_EXPLAINED = `the secret itself: ${HIDDEN} only stands in its place where a configuration is printed`
+/** A masked value as TOML. */
+export const HIDDEN = `"${MASK}"`
 
 export function text(options: KeyOptions<string> & TextRange): Key<string>
 export function text(options: ColumnOptions<string> & TextRange): Column<string>
 export function text(options: (KeyOptions<string> | ColumnOptions<string>) & TextRange): Key<string> | Column<string> {
-  const { pattern, expected, secret = false, path = false } = options
-  const isHidden = (value: unknown): boolean => secret && typeof value === 'string' && value.trim() === HIDDEN_TEXT
-  const parseText = (value: string): string | undefined => (pattern.test(value) && !isHidden(value) ? value : undefined)
+  const { pattern, expected, path = false } = options
+  const parseText = (value: string): string | undefined => (pattern.test(value) ? value : undefined)
   return entry(options, {
     expected,
-    secret,
     path,
     explain: (value) => {
-      if (isHidden(value)) return HIDDEN_EXPLAINED
       if (typeof value === 'string') return options.explain?.(value)
       return typeof value === 'number' || typeof value === 'boolean' ? `a text in quotes: ${expected}` : undefined
     },
     parse: (value) => (typeof value === 'string' ? parseText(value) : undefined),
     parseText,
-    format: (value) => (secret && value !== '' ? HIDDEN : JSON.stringify(value)),
+    format: (value) => JSON.stringify(value),
   })
 }
 

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the configuration from its layers: defaults, file, what was set at run time, environment, command line. The later layer wins; mistakes of every layer are told, all at once.
+import { hasReference, referencesIn } from '../secret/reference.ts'
+import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
+import { type Setting, sourceInTable } from './setting.ts'
 import { onlyServesClients } from '../broker-node.ts'
 import { SOURCE_LISTS } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
@@ -13,7 +16,7 @@ import { buildConfig, type Config, type KeyPlace, keysOf, rowPath, SCHEMA, snake
 import { nearest } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
 import { spelling, unquoted } from './text/plain.ts'
-import { lineInTable, type TableLines, tomlLines } from './text/toml-lines.ts'
+import { type TableLines, tomlLines } from './text/toml-lines.ts'
 
 export interface ConfigFile {
   /** As the user named it. */
@@ -23,19 +26,11 @@ export interface ConfigFile {
   readonly table: Readonly<Record<string, unknown>>
 }
 
-export interface ConfigLayers {
+export interface ConfigLayers extends SecretSources {
   readonly file?: ConfigFile | undefined
   readonly runtime?: RuntimeValues | undefined
-  readonly environment?: Readonly<Record<string, string | undefined>>
   /** 'section.key=value', in the order of the command line. */
   readonly settings?: readonly string[]
-}
-
-export interface Setting {
-  readonly value: unknown
-  readonly source: Source
-  /** Of a list that a file has under [[headers]]: where its tables stand. */
-  readonly lines?: TableLines | undefined
 }
 
 /** By path: each key, and each list of tables as a whole, since it may be long. */
@@ -54,9 +49,10 @@ export function loadConfig(layers: ConfigLayers): LoadOutcome {
   const loader = new Loader(layers.environment?.['HOME'])
   if (layers.file !== undefined) loader.readFile(layers.file)
   if (layers.runtime !== undefined) loader.readRuntime(layers.runtime)
-  loader.readEnvironment(layers.environment ?? {})
+  const references = [layers.file?.text ?? '', ...(layers.settings ?? [])].flatMap(referencesIn)
+  loader.readEnvironment(layers.environment ?? {}, new Set(references.map(({ name }) => name)))
   loader.readArguments(layers.settings ?? [])
-  return loader.finish()
+  return loader.finish(layers)
 }
 
 /** What is wrong with each of these values by itself. */
@@ -64,12 +60,6 @@ export function problemsOf(runtime: RuntimeValues): readonly ConfigProblem[] {
   const loader = new Loader(undefined)
   loader.readRuntime(runtime)
   return loader.problems
-}
-
-/** Where a table of a list comes from, or a key in the table. */
-export function sourceInTable({ source, lines }: Setting, index: number, name?: string): Source {
-  if (source.kind !== 'file' || lines === undefined) return source
-  return { ...source, line: lineInTable(lines, index, name) ?? source.line }
 }
 
 /** Makes a configuration out of settings that are each acceptable, unless they do not go together. Lists must have been accepted by `checkLists`. */
@@ -195,11 +185,14 @@ class Loader {
     for (const [path, text] of Object.entries(values)) this.#setText(path, text, { kind: 'runtime', version })
   }
 
-  readEnvironment(environment: Readonly<Record<string, string | undefined>>): void {
+  /** `referenced`: variables that hold secrets, and so may begin with ROBUSTMQ_ without naming a key. */
+  readEnvironment(environment: Readonly<Record<string, string | undefined>>, referenced: ReadonlySet<string>): void {
     for (const variable of Object.keys(environment).sort()) {
       const text = environment[variable]
       if (text === undefined || !isConfiguration(variable, text)) continue
-      this.#setText(pathOfVariable(variable), text, { kind: 'environment', variable })
+      const path = pathOfVariable(variable)
+      if (referenced.has(variable) && !PATHS_BY_SPELLING.has(spelling(path))) continue
+      this.#setText(path, text, { kind: 'environment', variable })
     }
   }
 
@@ -213,8 +206,9 @@ class Loader {
     }
   }
 
-  finish(): LoadOutcome {
-    return this.problems.length > 0 ? { kind: 'refused', problems: this.problems } : settle(this.#settings, checkAll)
+  finish(sources: SecretSources): LoadOutcome {
+    const problems = [...this.problems, ...resolveSecrets(this.#settings, sources)]
+    return problems.length > 0 ? { kind: 'refused', problems } : settle(this.#settings, checkAll)
   }
 
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
@@ -229,9 +223,12 @@ class Loader {
     const key = PLACES.get(path ?? '')?.key
     const list = LISTS.get(path ?? '')
     // Nodes compare secrets, and the quotes around one have always been a part of it.
-    const value = key?.secret === true ? text.trim() : unquoted(text)
+    const value = key?.secret?.isPublicUrl === false && !hasReference(text) ? text.trim() : unquoted(text)
     if (path !== undefined && list !== undefined) this.#setJson(path, list, text, source)
     else if (path === undefined || key === undefined) this.#refuseUnknown(written, source)
+    // Otherwise the admin API could send any variable or file of the machine to a server of the caller's choice.
+    else if (source.kind === 'runtime' && key.secret !== undefined && hasReference(value))
+      this.#refuse(path, key.format(value), 'no ${env:…} or ${file:…} at run time: set it in the configuration of each node', source)
     else this.#set(path, key.parseText(String(this.#withHome(key, value))), value, source)
   }
 
@@ -250,7 +247,7 @@ class Loader {
   #set(path: string, value: unknown, written: unknown, source: Source): void {
     const key = PLACES.get(path)?.key
     if (value !== undefined) this.#settings.set(path, { value, source })
-    else this.#refuse(path, key?.secret === true ? HIDDEN : showValue(written), key?.explain?.(written) ?? key?.expected, source)
+    else this.#refuse(path, key?.secret !== undefined ? HIDDEN : showValue(written), key?.explain?.(written) ?? key?.expected, source)
   }
 
   #refuse(path: string, value: string, expected: string | undefined, source: Source): void {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is wrong with a configuration, told so that the reader can put it right.
+import { isUrl, MASK, maskUrl } from '../secret/mask.ts'
 
 /** Where a value comes from. */
 export type Source =
@@ -63,9 +64,16 @@ const isText = (value: unknown): value is string => typeof value === 'string'
 
 const VALUE_CHARACTERS_MAX = 80
 
+/** Secrets also turn up in the wrong key: a URL in place of a host, a private key in place of its path, tables in place of a value. */
+function masked(key: string, value: unknown): unknown {
+  if (!isText(value)) return value
+  const isTableMember = /\D/.test(key)
+  return isTableMember || value.includes('PRIVATE KEY') ? MASK : isUrl(value) ? maskUrl(value) : value
+}
+
 /** A value as the reader would write it. */
 export function showValue(value: unknown): string {
   const shown =
-    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Date) ? '{…}' : JSON.stringify(value)
+    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Date) ? '{…}' : JSON.stringify(value, masked)
   return shown.length <= VALUE_CHARACTERS_MAX ? shown : `${shown.slice(0, VALUE_CHARACTERS_MAX)}…`
 }

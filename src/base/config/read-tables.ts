@@ -24,7 +24,7 @@ export type SourceOf = (table?: number, name?: string) => Source
 /** `home` is the home directory, for paths that begin with it. */
 export function readTables(path: string, { columns }: Tables, value: unknown, sourceOf: SourceOf, home?: string): TablesReading {
   if (!Array.isArray(value) || !value.every(isTable)) {
-    const holdsSecrets = Object.values(columns).some(({ secret }) => secret === true)
+    const holdsSecrets = Object.values(columns).some(({ secret, takesOthers }) => secret !== undefined || takesOthers === true)
     const shown = holdsSecrets ? showShape(value) : showValue(value)
     const problem = { path, value: shown, expected: `a list of tables, each under [[${path}]]`, nearest: undefined }
     return { rows: [], problems: [{ ...problem, source: sourceOf() }] }
@@ -50,7 +50,7 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
       else
         problems.push({
           path: `${rowPath(path, index)}.${key}`,
-          value: given === undefined ? undefined : column.secret === true ? HIDDEN : showValue(given),
+          value: given === undefined ? undefined : column.secret !== undefined ? HIDDEN : showValue(given),
           expected: (given === undefined ? undefined : column.explain?.(given)) ?? column.expected,
           nearest: undefined,
           source: sourceOf(index, at),

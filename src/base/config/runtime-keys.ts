@@ -34,13 +34,13 @@ const keyOf = (path: string, needsRestart: boolean, isFixed: boolean, isSecret: 
 }
 
 const KEYS: ReadonlyMap<string, RuntimeKey> = new Map([
-  ...keysOf(SCHEMA).map(({ path, key }) => keyOf(path, !key.reload, key.fixed, key.secret === true)),
+  ...keysOf(SCHEMA).map(({ path, key }) => keyOf(path, !key.reload, key.fixed, key.secret?.isPublicUrl === false)),
   ...tablesOf(SCHEMA).map(({ path, tables }) =>
     keyOf(
       path,
       !tables.reload,
       false,
-      Object.values(tables.columns).some(({ secret }) => secret === true),
+      Object.values(tables.columns).some(({ secret }) => secret !== undefined),
     ),
   ),
 ])

@@ -1,96 +1,115 @@
 // SPDX-License-Identifier: Apache-2.0
-// Secrets of connectors stand outside of their definitions, which only refer to them: '${env:CONNECTOR_PG}' is a variable of the environment of the node, '${file:pg}' the file
-// 'secrets/pg' in its data directory. Nothing else of the machine can be read in this way, whoever may create connectors.
+// Secrets of connectors. Connectors can be defined through the API, so their references are restricted: to variables that begin with
+// CONNECTOR_, and to files directly in the directory 'secrets' of the data. Nothing else on the machine can be read through them.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
-import { fillSecrets, SECRET_REFERENCE, SECRETS_DIRECTORY } from '#base/text/secret-reference'
+import { isUrl, MASK, maskEmbeddedPasswords, maskSecret, maskUrl } from '#base/secret/mask'
+import { type Redact, redactor, secretsOfUrl } from '#base/secret/redaction'
+import { type Environment, fillSecrets, hasMistypedReference, REFERENCE_EXPECTED, readSecrets, referencesIn, SECRETS_DIRECTORY, type SecretValues } from '#base/secret/reference'
 
-/** Variables whose names begin with it are for connectors. */
-export const VARIABLE_PREFIX = 'CONNECTOR_'
+const VARIABLE_PREFIX = 'CONNECTOR_'
+const FILE_BYTES_MAX = 1024 * 1024
+/** A placeholder of a template, which URLs and headers may hold beside references. */
+const PLACEHOLDER = /\$\{(?!env\b|file\b)[a-z][^{}:]*\}(?!@)/g
 
-const BYTES_MAX = 64 * 1024
-const HIDDEN = '…'
+type Table = Readonly<Record<string, unknown>>
 
 export interface SecretPlaces {
   readonly disk: Pick<Disk, 'open'>
-  /** Of the process. */
-  readonly environment: Readonly<Record<string, string | undefined>>
+  readonly environment: Environment
 }
 
-/** A value of a definition with all secrets in their places. Rejects with configInvalid when one is not there. */
+/** A value of a definition with its references resolved. Rejects with configInvalid when a secret is missing. */
 export async function resolveSecrets(value: unknown, places: SecretPlaces): Promise<unknown> {
-  if (typeof value === 'string') return await fillSecrets(value, (kind, name) => secretOf(kind, name, places))
-  if (Array.isArray(value)) return await Promise.all(value.map((member) => resolveSecrets(member, places)))
-  if (typeof value !== 'object' || value === null) return value
-  const entries = Object.entries(value).map(async ([name, member]) => [name, await resolveSecrets(member, places)] as const)
-  return Object.fromEntries(await Promise.all(entries))
+  return filled(value, await secretsIn(value, places))
 }
 
-/** Why there can be no such secret on any node. */
-function misnamed(kind: string, name: string): string | undefined {
-  if (kind === 'env')
-    return name.startsWith(VARIABLE_PREFIX)
-      ? undefined
-      : `connectors get variables whose names begin with ${VARIABLE_PREFIX}, and '${name}' does not`
-  return /^\w[\w.-]{0,127}$/.test(name) ? undefined : `'${name}' is no name of a file in the directory '${SECRETS_DIRECTORY}' of the data`
+/** A definition with its references resolved, and the redactor for its literal and resolved secrets. Rejects with configInvalid. */
+export async function resolveTable(table: Table, secretKeys: readonly string[], places: SecretPlaces): Promise<{ readonly resolved: Table; readonly redact: Redact }> {
+  for (const key of ['url', ...secretKeys]) {
+    const isTemplate = key === 'url' || isTable(table[key])
+    const texts = stringsIn(table[key]).map((text) => (isTemplate ? text.replace(PLACEHOLDER, '') : text))
+    if (texts.some(hasMistypedReference)) throw invalid(`${key}: expected ${REFERENCE_EXPECTED}`)
+  }
+  const values = await secretsIn(table, places)
+  const resolved = filled(table, values) as Table
+  const inUrls = stringsIn(resolved).filter((text) => isUrl(text) || text === resolved['url']).flatMap(secretsOfUrl)
+  return { resolved, redact: redactor([...values.values(), ...secretKeys.flatMap((key) => stringsIn(resolved[key])), ...inUrls]) }
 }
 
-/** The same for the first such secret that a value of a definition refers to. */
+/** Puts the references of `table` back into a value that was made from the resolved table. */
+export async function withReferences(value: unknown, table: Table, places: SecretPlaces): Promise<unknown> {
+  const redactors = Array.from(await secretsIn(table, places), ([reference, secret]) => redactor([secret], reference))
+  return mapStrings(value, (text) => redactors.reduce((rest, redact) => redact(rest), text))
+}
+
+/** Why a reference in the value is not allowed; undefined when all are. */
 export function misnamedIn(value: unknown): string | undefined {
-  for (const [, kind = '', name = ''] of JSON.stringify(value).matchAll(SECRET_REFERENCE)) {
-    const problem = misnamed(kind, name.trim())
-    if (problem !== undefined) return problem
+  for (const { kind, name } of stringsIn(value).flatMap(referencesIn)) {
+    if (kind === 'env' && !name.startsWith(VARIABLE_PREFIX))
+      return `connectors get variables whose names begin with ${VARIABLE_PREFIX}, and '${name}' does not`
+    if (kind === 'file' && !/^\w[\w.-]{0,127}$/.test(name))
+      return `'${name}' is no name of a file in the directory '${SECRETS_DIRECTORY}' of the data`
   }
   return undefined
 }
 
-async function secretOf(kind: string, name: string, { disk, environment }: SecretPlaces): Promise<string> {
-  const problem = misnamed(kind, name)
+async function secretsIn(value: unknown, { disk, environment }: SecretPlaces): Promise<SecretValues> {
+  const problem = misnamedIn(value)
   if (problem !== undefined) throw invalid(problem)
-  if (kind === 'env') {
-    const value = Object.hasOwn(environment, name) ? environment[name] : undefined
-    if (value === undefined) throw invalid(`this node was started without the variable ${name}`)
-    return value
-  }
-  const path = `${SECRETS_DIRECTORY}/${name}`
+  return await readSecrets(stringsIn(value), environment, (name) => readFile(disk, `${SECRETS_DIRECTORY}/${name}`))
+}
+
+async function readFile(disk: SecretPlaces['disk'], path: string): Promise<Buffer> {
+  let content: Buffer
   try {
     const file = await disk.open(path, 'open')
-    try {
-      return (await file.read(0, BYTES_MAX)).toString().trimEnd()
-    } finally {
-      await file.close()
-    }
+    content = await file.read(0, FILE_BYTES_MAX + 1).finally(() => file.close())
   } catch (error) {
     if (!isPlatformError(error)) throw error
     throw invalid(`the data directory of this node has no file '${path}' that can be read`)
   }
+  if (content.length > FILE_BYTES_MAX) throw invalid(`the file '${path}' exceeds the limit of ${FILE_BYTES_MAX} bytes for a secret`)
+  return content
+}
+
+/** A definition as it may be shown: literal values of `secretKeys` and credentials in URLs are masked. */
+export const withoutSecrets = (table: Table, secretKeys: readonly string[]): Table =>
+  mapMembers(table, (value, key) => mapStrings(value, secretKeys.includes(key) ? maskSecret : key === 'url' ? maskUrl : maskEmbeddedPasswords))
+
+/**
+ * A definition that was read, edited and sent back: masked values that are unchanged get their secrets again. Throws configInvalid when a
+ * mask is left, because it would become the secret.
+ */
+export function keepSecrets(table: Table, before: Table, secretKeys: readonly string[]): Table {
+  const restore = (value: unknown, shown: unknown, stored: unknown): unknown => {
+    if (isTable(value) && isTable(shown) && isTable(stored)) return mapMembers(value, (member, key) => restore(member, shown[key], stored[key]))
+    return JSON.stringify(value) === JSON.stringify(shown) ? stored : value
+  }
+  const restored = restore(table, withoutSecrets(before, secretKeys), before) as Table
+  const masked = ['url', ...secretKeys].find((key) => stringsIn(restored[key]).some((text) => (key === 'url' ? text.includes(MASK) : text === MASK)))
+  if (masked !== undefined) throw invalid(`${masked}: "${MASK}" stands for a hidden secret; enter the secret again, or a reference to it`)
+  return restored
+}
+
+const filled = (value: unknown, values: SecretValues): unknown => mapStrings(value, (text) => fillSecrets(text, values))
+
+const isTable = (value: unknown): value is Table =>
+  typeof value === 'object' && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value))
+
+const mapMembers = (table: Table, map: (value: unknown, key: string) => unknown): Table =>
+  Object.fromEntries(Object.entries(table).map(([key, value]) => [key, map(value, key)]))
+
+function mapStrings(value: unknown, map: (text: string) => string): unknown {
+  if (typeof value === 'string') return map(value)
+  if (Array.isArray(value)) return value.map((member) => mapStrings(member, map))
+  return isTable(value) ? mapMembers(value, (member) => mapStrings(member, map)) : value
+}
+
+function stringsIn(value: unknown): readonly string[] {
+  if (typeof value === 'string') return [value]
+  return Array.isArray(value) || isTable(value) ? Object.values(value).flatMap(stringsIn) : []
 }
 
 const invalid = (message: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, message)
-
-/** A definition as it may be shown: `secret` keys keep what only refers to a secret, and passwords in addresses are left out. */
-export function withoutSecrets(table: Readonly<Record<string, unknown>>, secret: readonly string[]): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(Object.entries(table).map(([name, value]) => [name, shown(value, secret.includes(name))]))
-}
-
-function shown(value: unknown, isSecret: boolean): unknown {
-  if (typeof value === 'string') {
-    const refers = value.search(SECRET_REFERENCE) !== -1
-    return isSecret && !refers ? HIDDEN : value.replace(/(:\/\/[^/?#@:]*:)(?!\$\{)[^/?#@]*@/g, `$1${HIDDEN}@`)
-  }
-  if (Array.isArray(value)) return value.map((member) => shown(member, isSecret))
-  if (typeof value !== 'object' || value === null) return value
-  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, shown(member, isSecret)]))
-}
-
-/** What comes back as it was shown means what it was before. */
-export function keepSecrets(
-  table: Readonly<Record<string, unknown>>,
-  before: Readonly<Record<string, unknown>>,
-  secret: readonly string[],
-) {
-  const beforeShown = withoutSecrets(before, secret)
-  const isSame = (name: string): boolean => JSON.stringify(table[name]) === JSON.stringify(beforeShown[name])
-  return Object.fromEntries(Object.entries(table).map(([name, value]) => [name, isSame(name) ? before[name] : value]))
-}

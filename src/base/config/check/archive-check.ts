@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What must hold in the [[archive]] tables, and between them and the topics that name them.
 import { isLinkLocal } from '../../ip-network.ts'
-import { SECRET_REFERENCE } from '../../text/secret-reference.ts'
+import { hasReference } from '../../secret/reference.ts'
 import type { Conflict } from '../problem.ts'
 import { type Config, rowPath, snakeCase } from '../schema.ts'
 import type { ArchiveType } from '../section/archive-schema.ts'
@@ -98,7 +98,7 @@ function checkPlace(row: ArchiveRow, dataPath: string): readonly Conflict[] {
   const { type, path, url } = row
   if (type === 'directory') return path !== undefined && isInside(path, dataPath) ? [{ path: 'path', expected: OUTSIDE_OF_DATA }] : []
   // Secrets are read when the archive is first used.
-  const expected = url === undefined || url.search(SECRET_REFERENCE) !== -1 ? undefined : expectedOfUrl(row, url)
+  const expected = url === undefined || hasReference(url) ? undefined : expectedOfUrl(row, url)
   return expected === undefined ? [] : [{ path: 'url', expected }]
 }
 

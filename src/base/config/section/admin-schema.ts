@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [admin]: who may use the admin API. Its address is http_host and http_port.
-import { boolean, choice, duration, section, text } from '../key.ts'
+import { secret } from '../secret-key.ts'
+import { boolean, choice, duration, section } from '../key.ts'
 
 const REGISTRY_OPENINGS = ['none', 'read', 'register'] as const
 export type RegistryOpening = (typeof REGISTRY_OPENINGS)[number]
 
 export const ADMIN = section('The admin API. Its operators are no users of MQTT.', {
-  password: text({
+  password: secret({
     default: '',
     pattern: /^$|^.{8,1024}$/su,
     expected: '8 to 1024 characters, or nothing',
-    secret: true,
     text: 'Password of the operator admin, set anew at each start. Without one, the first start draws a password and writes it to data_path/admin-password.',
   }),
   tokenLifetime: duration({ default: '1h', min: '1m', max: '30d', text: 'How long a login is valid.' }),

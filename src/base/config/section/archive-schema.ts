@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Archives, and the keys of [[topic]] that send topics there.
-import { shownSecret, shownUrl } from '../../text/secret-reference.ts'
+import { secret } from '../secret-key.ts'
 import { type Column, choice, duration, optional, size, tables, text } from '../key.ts'
 import { DIRECTORY, FILE } from '../text/place.ts'
 import { spelling } from '../text/plain.ts'
@@ -57,12 +57,9 @@ export const ARCHIVE_DEFAULTS = Object.freeze({
   table: 'robustmq_archive',
 })
 
-/** A text that may be a secret, or refer to one. Where the configuration is printed, `shown` says what is left of it. */
-function guarded(example: string, meaning: string, shown = shownSecret): Column<string, 'optional'> {
-  const expected = 'a text, in which ${env:NAME} stands for a variable of the environment and ${file:PATH} for what a file holds'
-  const column = text({ example, pattern: /^[^\p{Cc}…]{1,8192}$/u, expected, secret: true, text: meaning })
-  return optional({ ...column, format: (value) => JSON.stringify(shown(value)) })
-}
+/** Resolved when the archive is first used: a missing secret must not keep the node from starting. */
+const credential = (example: string, meaning: string, { isPublicUrl = false } = {}): Column<string, 'optional'> =>
+  optional(secret({ example, pattern: /^[^\p{Cc}…]{1,8192}$/u, expected: '1 to 8192 characters', isPublicUrl, isDeferred: true, text: meaning }))
 
 export const ARCHIVES = tables(
   'Archives: places outside of the cluster that keep the older messages of the topics that name them. All nodes with the role engine need the same tables. Each type takes some of the keys: docs/archive-types.md.',
@@ -81,10 +78,10 @@ export const ARCHIVES = tables(
         text: 'directory: where it is, outside of data_path. It must exist, and in a cluster all nodes must see the same one.',
       }),
     ),
-    url: guarded(
+    url: credential(
       'https://s3.eu-central-1.amazonaws.com',
       's3: the server, without the bucket; left out, that of Amazon in the region. Databases: postgresql://USER@HOST:PORT/DATABASE, mysql://USER@HOST:PORT/DATABASE, redis://USER@HOST:PORT/NUMBER or rediss://.',
-      shownUrl,
+      { isPublicUrl: true },
     ),
     bucket: optional(
       text({
@@ -118,10 +115,10 @@ export const ARCHIVES = tables(
         text: 's3: whether the bucket is named in the path, or before the name of the host. Left out, "virtual" at Amazon and "path" elsewhere.',
       }),
     ),
-    accessKey: guarded('${env:AWS_ACCESS_KEY_ID}', 's3: name of the key.'),
-    secretKey: guarded('${env:AWS_SECRET_ACCESS_KEY}', 's3: the key itself.'),
-    sessionToken: guarded('${file:/run/secrets/s3-token}', 's3: the token that goes with a temporary key.'),
-    password: guarded('${env:ARCHIVE_PASSWORD}', 'Databases: the password of the user in url. Unlike one in url, it needs no escapes.'),
+    accessKey: credential('${env:AWS_ACCESS_KEY_ID}', 's3: name of the key.'),
+    secretKey: credential('${env:AWS_SECRET_ACCESS_KEY}', 's3: the key itself.'),
+    sessionToken: credential('${file:/run/secrets/s3-token}', 's3: the token that goes with a temporary key.'),
+    password: credential('${env:ARCHIVE_PASSWORD}', 'Databases: the password of the user in url. Unlike one in url, it needs no escapes.'),
     table: optional(
       text({
         example: ARCHIVE_DEFAULTS.table,

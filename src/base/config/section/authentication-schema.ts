@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [authentication]: who is asked, beside [[security.users]], whether a client is who it says to be.
+import { secret } from '../secret-key.ts'
 import { choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
 import { FILE } from '../text/place.ts'
 
@@ -11,13 +12,13 @@ const NAME = {
   expected: 'up to 63 lower-case letters, digits, "-" or "_", the first a letter or digit',
 } as const
 const WORDS = { pattern: /^[^\0]{1,1024}$/su, expected: '1 to 1024 characters' } as const
-const SECRET = { pattern: /^[^\0]{1,4096}$/su, expected: '1 to 4096 characters', secret: true } as const
+const SECRET = { pattern: /^[^\0]{1,4096}$/su, expected: '1 to 4096 characters' } as const
 const WEB = { pattern: /^https?:\/\/[^\s/?#@]+([/?][^\s#]*)?$/, expected: 'an address that begins with http:// or https://' } as const
 
 /** What is taken for the optional keys of a source that are left out. */
 export const SOURCE_DEFAULTS = Object.freeze({ timeoutMs: 5_000, connections: 4, cacheMs: 0, leewayMs: 30_000 })
 
-const ALGORITHMS = ['HS256', 'HS384', 'HS512', 'RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512']
+export const JWT_ALGORITHMS: readonly string[] = ['HS256', 'HS384', 'HS512', 'RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512']
 const PLACEHOLDER = /%[uca]/
 const QUOTED_PLACEHOLDER = /^[^']*('[^']*'[^']*)*'[^']*%[uca]/
 
@@ -67,11 +68,10 @@ const JWT = tables(
   {
     name: name('tokens'),
     secret: optional(
-      text({
+      secret({
         example: 'a long secret that the issuer has too',
         pattern: /^[^\0]{16,4096}$/su,
         expected: '16 to 4096 characters',
-        secret: true,
         text: 'For HS256, HS384 and HS512.',
       }),
     ),
@@ -79,8 +79,9 @@ const JWT = tables(
       text({ example: 'tls/issuer.pem', ...FILE, text: 'File in PEM with a public key or certificate, read again when it changes.' }),
     ),
     jwksUrl: optional(
-      text({
+      secret({
         example: 'https://login.example/keys',
+isPublicUrl: true,
         ...WEB,
         text: 'Where the issuer publishes its keys (RFC 7517). Asked again every 5 minutes, and for a key that is not known at most every 30 seconds.',
       }),
@@ -88,8 +89,8 @@ const JWT = tables(
     algorithms: optional(
       texts({
         example: ['RS256'],
-        pattern: { test: (algorithm) => ALGORITHMS.includes(algorithm) },
-        expected: `one of ${ALGORITHMS.join(', ')}`,
+        pattern: { test: (algorithm) => JWT_ALGORITHMS.includes(algorithm) },
+        expected: `one of ${JWT_ALGORITHMS.join(', ')}`,
         text: 'Signatures that are accepted; left out, all that fit the key.',
       }),
     ),
@@ -117,18 +118,18 @@ const HTTP = tables(
   'A web service. It gets a POST with user_name, password, client_id and address in JSON, and answers 200 with {"result": "allow"}, "deny", or "ignore" for the next source; also with superuser, publish and subscribe, as in the rights of tokens.',
   {
     name: name('service'),
-    url: text({
+    url: secret({
       example: 'https://users.example/mqtt',
+isPublicUrl: true,
       pattern: /^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/,
       expected: 'an address that begins with http:// or https://, without "?"; secrets belong into authorization',
       text: 'Its address.',
     }),
     authorization: optional(
-      text({
+      secret({
         example: 'Bearer a-long-token',
         pattern: /^[\x20-\x7e]{1,4096}$/,
         expected: '1 to 4096 characters of ASCII',
-        secret: true,
         text: 'The header Authorization of each request.',
       }),
     ),
@@ -141,11 +142,10 @@ const SQL = tables(
   'A PostgreSQL, MySQL or MariaDB database.',
   {
     name: name('database'),
-    url: text({
+    url: secret({
       example: 'postgresql://robustmq:secret@db.example/users',
       pattern: /^(postgres|postgresql|mysql):\/\/[^\s]+$/,
       expected: 'postgresql://USER:PASSWORD@HOST:PORT/DATABASE, or the same with mysql://',
-      secret: true,
       text: 'Where it is, and who may read it.',
     }),
     query: text({
@@ -164,11 +164,10 @@ const REDIS = tables(
   'A Redis server with a hash for each user. Its fields are those that a database gives, without user_name.',
   {
     name: name('redis'),
-    url: text({
+    url: secret({
       example: 'redis://:secret@redis.example:6379/0',
       pattern: /^rediss?:\/\/[^\s]+$/,
       expected: 'redis://USER:PASSWORD@HOST:PORT/NUMBER, or rediss:// for TLS',
-      secret: true,
       text: 'Where it is, and who may read it.',
     }),
     key: text({
@@ -187,14 +186,15 @@ const LDAP = tables(
   'An LDAP directory. It checks the password itself.',
   {
     name: name('directory'),
-    url: text({
+    url: secret({
       example: 'ldaps://ldap.example',
+isPublicUrl: true,
       pattern: /^ldaps?:\/\/[^\s/?#@]+\/?$/,
       expected: 'ldap://HOST:PORT, or ldaps:// for TLS',
       text: 'Where it is. Without TLS, passwords can be read on the way.',
     }),
     bindDn: optional(text({ example: 'cn=robustmq,dc=example', ...WORDS, text: 'Who looks for users; left out, nobody in particular.' })),
-    bindPassword: optional(text({ example: 'secret', ...SECRET, text: 'The password of bind_dn.' })),
+    bindPassword: optional(secret({ example: 'secret', ...SECRET, text: 'The password of bind_dn.' })),
     base: text({ example: 'ou=people,dc=example', ...WORDS, text: 'The entry below which users are.' }),
     userAttribute: optional(
       text({

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys by which nodes find, trust and watch each other.
+import { secret } from '../secret-key.ts'
 import { readJoinToken } from '../join-token.ts'
 import { boolean, duration, integer, nodeAddresses, section, text } from '../key.ts'
 import { FILE_OR_NONE, HOST } from '../text/place.ts'
@@ -30,11 +31,10 @@ export const CLUSTER_NODE = {
 export const CLUSTER = section(
   'How nodes know each other. With certificates, what they say is encrypted as well; with the secret alone it is not. Both together may be set.',
   {
-    secret: text({
+    secret: secret({
       default: '',
-      pattern: { test: (secret) => secret === '' || isClusterSecret(secret) },
+      pattern: { test: (value) => value === '' || isClusterSecret(value) },
       expected: `${CLUSTER_SECRET}; "" for none`,
-      secret: true,
       text: 'What all nodes of the cluster know and nobody else. Not for the command line, which other users of the machine can read.',
     }),
     secretFile: text({
@@ -42,11 +42,10 @@ export const CLUSTER = section(
       ...FILE_OR_NONE,
       text: 'File that holds the secret, in place of secret. White space around it does not count.',
     }),
-    joinToken: text({
+    joinToken: secret({
       default: '',
       pattern: { test: (token) => token === '' || readJoinToken(token) !== undefined },
       expected: 'what "robustmq ctl cluster token" has printed; "" for none',
-      secret: true,
       text: 'For a new node: it finds the cluster by it, and gets the secret, which it writes to secret_file. Stands for join and meta_addrs, too.',
     }),
     tlsCert: text({

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keys about who is told how a node is: alarms and traces.
-import { integer, section, text } from '../key.ts'
+import { secret } from '../secret-key.ts'
+import { integer, section } from '../key.ts'
 
 const URL_PATTERN = /^$|^https?:\/\/[^\s/?#]+\S*$/
 const URL_EXPECTED = 'a URL that begins with http:// or https://, or nothing'
 
 /** Section [alarm]. */
 export const ALARM = section('Alarms of the node: memory, disk, open files, event loop, missing copies, clocks.', {
-  webhook: text({
+  webhook: secret({
     default: '',
     pattern: URL_PATTERN,
     expected: URL_EXPECTED,
-    secret: true,
     reload: true,
     text: 'URL that gets each alarm as JSON, by POST, when it is raised and when it is over.',
   }),
@@ -19,7 +19,8 @@ export const ALARM = section('Alarms of the node: memory, disk, open files, even
 
 /** Section [tracing]. */
 export const TRACING = section('Traces of single messages, from their arrival to their subscribers, for OpenTelemetry.', {
-  endpoint: text({
+  endpoint: secret({
+isPublicUrl: true,
     default: '',
     pattern: URL_PATTERN,
     expected: URL_EXPECTED,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [security]: who may connect, and what they may do.
+import { secret } from '../secret-key.ts'
 import { parseIpNetwork } from '../../ip-network.ts'
 import { ITERATIONS_DEFAULT, ITERATIONS_MIN, parseStoredPassword } from '../../password.ts'
 import { saslprep } from '../../text/saslprep.ts'
@@ -25,21 +26,19 @@ const USERS = tables(
   {
     userName: text({ example: 'meter-7', ...NAME, text: 'Name.' }),
     passwordHash: optional(
-      text({
+      secret({
         example: EXAMPLE_HASH,
         pattern: { test: (hash) => parseStoredPassword(hash) !== undefined },
         expected:
           'a hash: scrypt$N$r$p$salt$key or SCRAM-SHA-256$iterations:salt$stored-key:server-key (or -512), the last parts in base64',
-        secret: true,
         text: 'The hashed password. A client that authenticates by SCRAM needs a hash of its mechanism, or a plain password.',
       }),
     ),
     password: optional(
-      text({
+      secret({
         example: 'secret',
         pattern: /^.{1,1024}$/su,
         expected: '1 to 1024 characters',
-        secret: true,
         text: 'The password itself. For trying things out: whoever reads the file has it.',
       }),
     ),
@@ -77,11 +76,14 @@ const ACL = tables(
 )
 
 export const SECURITY = section('Who may connect, and what they may do.', {
-  allowAnonymous: boolean({
+  allowAnonymous: {
+...boolean({
     default: true,
     reload: true,
-    text: 'Accept clients without a user name. While there are users: only if it is set. Must be set before others than this machine can reach a listener without users.',
+    text: 'Accept clients without a user name. Must be set before other machines can reach a listener without users.',
   }),
+defaultText: 'false once this configuration has users or authentication sources, otherwise true',
+},
   aclDefault: choice({
     default: 'allow',
     values: ['allow', 'deny'],

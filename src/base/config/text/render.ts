@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The configuration as TOML: the reference file with all defaults, and the settings that are in effect.
-import { type Column, type Key, type OtherKeys, type Presence, type Section, shownValue, type Tables } from '../key.ts'
-import { type Setting, type Settings, sourceInTable } from '../load.ts'
+import { type Column, type Key, type Kind, type OtherKeys, type Presence, type Section, shownValue, type Tables } from '../key.ts'
+import { type Settings } from '../load.ts'
+import { cellKey, type Setting, sourceInTable } from '../setting.ts'
 import { formatSource, type Source } from '../problem.ts'
 import type { Row } from '../read-tables.ts'
 import { isRuntimeKey } from '../runtime-keys.ts'
@@ -29,7 +30,7 @@ export function renderReference(): string {
 export function renderEffective(settings: Settings): string {
   const line = (path: string, name: string, { format }: Pick<Key<unknown>, 'format'>): string => {
     const setting = settings.get(path)
-    return setting === undefined ? '' : `${name} = ${format(setting.value)} # ${formatSource(setting.source)}\n`
+    return setting === undefined ? '' : `${name} = ${format(setting.written ?? setting.value)} # ${formatSource(setting.source)}\n`
   }
   const tables = (path: string, shape: Tables): string => {
     const list = settings.get(path)
@@ -70,7 +71,7 @@ const TABLES_SHOWN_MAX = 1000
 export function listEffective(settings: Settings): readonly EffectiveSetting[] {
   const keys = keysOf(SCHEMA).flatMap(({ path, key }): readonly EffectiveSetting[] => {
     const setting = settings.get(path)
-    return setting === undefined ? [] : [effective(path, key.format(setting.value), setting.source)]
+    return setting === undefined ? [] : [effective(path, key.format(setting.written ?? setting.value), setting.source)]
   })
   const cells = tablesOf(SCHEMA).flatMap(({ path, tables }) => {
     const list = settings.get(path)
@@ -99,7 +100,7 @@ function cellsOf(list: Setting, { columns }: Tables): readonly (readonly Cell[])
     places
       .filter(({ name }) => row[name] !== undefined)
       .flatMap(({ name, key, column }) =>
-        column.takesOthers === true ? othersOf(row[name] as OtherKeys) : [[key, column, row[name]] as const],
+        column.takesOthers === true ? othersOf(row[name] as OtherKeys) : [[key, column, list.writtenCells?.[cellKey(index, name)] ?? row[name]] as const],
       )
       .map(([key, column, value]) => ({ name: key, value: column.format(value), source: sourceInTable(list, index, key) })),
   )
@@ -130,7 +131,7 @@ function renderSection(section: Section, above: string, renderer: Renderer): str
 /** The key is commented out: a file that sets what it need not would keep defaults that later versions, or clusters, have otherwise. */
 function describeKey(_path: string, name: string, key: Key<unknown>): string {
   const change = key.fixed ? 'fixed' : key.reload ? 'reload' : 'restart'
-  return `\n# ${key.text}\n# ${sentence(key.expected)} Default: ${key.format(key.default)}. Change: ${change}.\n# ${name} = ${key.format(key.default)}\n`
+  return `\n# ${key.text}\n# ${accepted(key)} Default: ${key.defaultText ?? key.format(key.default)}. Change: ${change}.\n# ${name} = ${key.format(key.default)}\n`
 }
 
 /** One table as an example, commented out: the default is none. */
@@ -145,7 +146,10 @@ function describeColumn(name: string, column: Column<unknown, Presence>): string
     const lines = Object.entries(column.example as OtherKeys).map(([key, value]) => `# ${key} = ${JSON.stringify(value)}\n`)
     return `\n# ${column.text}\n${lines.join('')}`
   }
-  return `\n# ${column.text}\n# ${sentence(column.expected)} ${sentence(column.presence)}\n# ${name} = ${column.format(column.example)}\n`
+  return `\n# ${column.text}\n# ${accepted(column)} ${sentence(column.presence)}\n# ${name} = ${column.format(column.example)}\n`
 }
+
+const accepted = ({ expected, secret }: Kind<unknown>): string =>
+  sentence(expected) + (secret === undefined ? '' : ' Takes ${env:NAME} and ${file:PATH}.')
 
 const sentence = (words: string): string => `${words.charAt(0).toUpperCase()}${words.slice(1)}.`

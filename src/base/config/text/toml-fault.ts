@@ -40,8 +40,10 @@ function mistake(text: string, line: number, written: string, message: string): 
   if (message.includes('redefine')) return redefinition(text, line)
   if (message.includes('escape'))
     return 'in double quotes a backslash begins an escape: write a path with / or in single quotes, and a backslash that is meant as \\\\'
-  const [, key, value = ''] = /^\s*([\w.'" -]+?)\s*=\s*(.*)$/.exec(written) ?? []
-  if (key === undefined) return undefined
+  const [, name, value = ''] = /^\s*([\w.'" -]+?)\s*=\s*(.*)$/.exec(written) ?? []
+  if (name === undefined) return undefined
+  // A base64 secret that slipped onto a line of its own looks like a key with an equals sign.
+  const key = /^=?$/.test(value) && /[A-Z\d]/.test(name) ? 'key' : name
   if (/^(#|$)/.test(value)) return `${key} has no value; for an empty text write ${key} = ""`
   if (/^(true|false)\b/i.test(value)) return 'true and false are written in lower case, with nothing after them'
   if (/^[^"'[{]/.test(value)) return `texts, durations, sizes and addresses stand in quotes: ${key} = "…"`

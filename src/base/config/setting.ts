@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+// The value of a key or list, together with where and how it was written.
+import type { Source } from './problem.ts'
+import { lineInTable, type TableLines } from './text/toml-lines.ts'
+
+export interface Setting {
+  readonly value: unknown
+  readonly source: Source
+  /** Of a list that a file has under [[headers]]: where its tables stand. */
+  readonly lines?: TableLines | undefined
+  /** The value before its secret references were resolved. It is shown in place of `value`. */
+  readonly written?: string
+  /** The same for the keys in the tables of a list, by `cellKey`. */
+  readonly writtenCells?: Readonly<Record<string, string>>
+}
+
+export const cellKey = (index: number, column: string): string => `${index}.${column}`
+
+/** Where a table of a list comes from, or a key in the table. */
+export function sourceInTable({ source, lines }: Setting, index: number, name?: string): Source {
+  if (source.kind !== 'file' || lines === undefined) return source
+  return { ...source, line: lineInTable(lines, index, name) ?? source.line }
+}
