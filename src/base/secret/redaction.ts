@@ -32,7 +32,7 @@ export function secretsOfUrl(url: string | undefined): readonly string[] {
   if (url === undefined) return []
   if (!URL.canParse(url)) return credentialsOf(url)
   const { username, password, origin, pathname, search } = new URL(url)
-  const basic = username + password === '' ? [] : [password, base64(`${decoded(username)}:${decoded(password)}`)]
+  const basic = username + password === '' ? [] : [password, base64(`${percentDecoded(username)}:${percentDecoded(password)}`)]
   // Once an '@' in the path or query is escaped, the parameters around it can be told apart.
   const target = (pathname + search).replaceAll('@', '%40')
   return [...credentialsOf(url), ...basic, ...credentialsOf(`${isUrl(origin) ? origin : 'other://'}${target}`)]
@@ -52,7 +52,8 @@ const HTML_ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt
 
 function encodingsOf(secret: string): readonly string[] {
   // The round trip through UTF-8 replaces lone surrogates, which cannot be percent-encoded.
-  return [Buffer.from(secret).toString(), decoded(Buffer.from(secret).toString())].flatMap((plain) => {
+  const wellFormed = Buffer.from(secret).toString()
+  return [wellFormed, percentDecoded(wellFormed)].flatMap((plain) => {
     const json = JSON.stringify(plain).slice(1, -1)
     return [
       plain,
@@ -85,5 +86,4 @@ function occurrences(text: string, secret: string): readonly (readonly [start: n
   return found
 }
 
-const decoded = (text: string): string => percentDecoded(text) ?? text
 const base64 = (text: string): string => Buffer.from(text).toString('base64')

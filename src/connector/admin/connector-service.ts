@@ -4,10 +4,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
-import { stringifyValue, valueOrUndefined } from '#base/value/json'
+import { valueOrUndefined } from '#base/value/json'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
-import { keepSecrets, resolveSecrets, type SecretPlaces, withoutSecrets } from '../definition/secrets.ts'
+import { keepSecrets, withReferences, withoutSecrets } from '../definition/secrets.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { KeeperFigures } from '../run/keeper.ts'
 import type { Letter } from '../run/letter/letter-box.ts'
@@ -99,7 +99,7 @@ export class ConnectorService {
     if (before === undefined && known.size >= CONNECTORS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
     const nested = nest(given)
-    const table = before === undefined ? nested : keepSecrets(nested, before.table, secretsOf(String(nested['type'])))
+    const table = keepSecrets(nested, before?.table ?? {}, secretsOf(String(nested['type'])))
     const definition = await readDefinition(name, table, secrets)
     if (before === undefined) await this.#connectors.begin(definition)
     await entries.put(name, { table, isPaused: before?.isPaused ?? false })
@@ -151,7 +151,7 @@ export class ConnectorService {
     const sample = sampleOf(topic, payload, this.#clock.realtime())
     if (!accepts(sample)) return { isCarried: false }
     const record = { ...sample, fields: compute?.(sample) ?? {} }
-    return { isCarried: true, result: await hideSecrets(resultOf(definition, record), table, secrets) }
+    return { isCarried: true, result: await withReferences(resultOf(definition, record), table, secrets) }
   }
 
   #stateHere(): NodeConnectors {
@@ -196,14 +196,4 @@ function resultOf(definition: Definition, record: SinkRecord): unknown {
   if (definition.source === undefined) return definition.sink.preview(definition.settings, record)
   const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
   return { topic, payload: payload.toString(), qos, retain }
-}
-
-/** What a secret was put in for stands in the result as in the table. */
-async function hideSecrets(result: unknown, table: ConnectorTable, secrets: SecretPlaces): Promise<unknown> {
-  let text = stringifyValue(result)
-  for (const reference of new Set(JSON.stringify(table).match(/\$\{(?:env|file):[^{}]*\}/g))) {
-    const secret = JSON.stringify(await resolveSecrets(reference, secrets)).slice(1, -1)
-    if (secret !== '') text = text.replaceAll(secret, () => reference)
-  }
-  return JSON.parse(text)
 }

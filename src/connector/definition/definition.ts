@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a connector is told: a table of keys as the configuration file, the API and the cluster have it, and what follows from it.
+import type { Redact } from '#base/secret/redaction'
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,7 +13,7 @@ import { TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { mistakesIn, mistakeText } from './mistake.ts'
-import { resolveSecrets, type SecretPlaces } from './secrets.ts'
+import { resolveTable, type SecretPlaces } from './secrets.ts'
 
 export type ConnectorTable = Readonly<Record<string, unknown>>
 
@@ -54,6 +55,8 @@ const SINK_SCHEMA = z.strictObject({
 interface CommonDefinition {
   readonly name: string
   readonly settings: unknown
+  /** Removes the connector's secrets from an error text. */
+  readonly redact: Redact
   /** Of topics here; of those at the other system where messages come from there. */
   readonly filters: readonly string[]
   /** Whether a message is carried. */
@@ -96,12 +99,12 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   if (schema === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
-  const resolved = (await resolveSecrets(table, places)) as ConnectorTable
+  const { resolved, redact } = await resolveTable(table, (source ?? sink)?.secrets ?? [], places)
   const { success, data, error } = schema.safeParse(resolved)
-  if (!success) throw new PlatformError(ERROR_CODES.configInvalid, mistakesIn(error, schema, resolved).map(mistakeText).join('; '))
+  if (!success) throw new PlatformError(ERROR_CODES.configInvalid, redact(mistakesIn(error, schema, resolved).map(mistakeText).join('; ')))
   const own = (source ?? sink)?.schema.shape ?? {}
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const common = { ...(await commonOf(name, data as z.output<typeof COMMON_SCHEMA>)), settings }
+  const common = { ...(await commonOf(name, data as z.output<typeof COMMON_SCHEMA>)), settings, redact }
   return source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
 }
 
@@ -120,7 +123,7 @@ function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output
   }
 }
 
-async function commonOf(name: string, { filter, where, set }: z.output<typeof COMMON_SCHEMA>): Promise<Omit<CommonDefinition, 'settings'>> {
+async function commonOf(name: string, { filter, where, set }: z.output<typeof COMMON_SCHEMA>): Promise<Omit<CommonDefinition, 'settings' | 'redact'>> {
   const expression = where === undefined ? undefined : await compileExpression(where)
   return {
     name,

@@ -90,7 +90,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       http: (limits) => ports.sources.http(limits),
     })
     this.#close = () => sink.close()
-    this.#standing = new Standing(name, clock, logger, sink.reach && 'starting')
+    this.#standing = new Standing(name, clock, logger, sink.reach && 'starting', definition.redact)
     this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#standing, services.counters.deadLetters)
     this.#delivery = new Delivery({
       clock,

@@ -46,7 +46,7 @@ export class SourceRun implements Run {
     this.#definition = definition
     this.#identity = identity
     this.#services = services
-    this.#standing = new Standing(name, clock, logger, 'starting')
+    this.#standing = new Standing(name, clock, logger, 'starting', definition.redact)
     this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#standing, counters.deadLetters)
     this.#waits = new RetryWaits(clock, random.stream('connectors'))
     this.#source = source.open(settings, filters, {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a connector is doing, as the other system has answered last.
+import type { Redact } from '#base/secret/redaction'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 
@@ -12,13 +13,16 @@ export interface LastError {
 }
 
 export class Standing {
+  /** Applied to every reason, because the other system may quote the connector's secrets. */
+  readonly redact: Redact
   readonly #name: string
   readonly #clock: Clock
   readonly #logger: Logger
   #trouble: Trouble | undefined
   #lastError: LastError | undefined
 
-  constructor(name: string, clock: Clock, logger: Logger, trouble?: Trouble) {
+  constructor(name: string, clock: Clock, logger: Logger, trouble?: Trouble, redact: Redact = (text) => text) {
+    this.redact = redact
     this.#trouble = trouble
     this.#name = name
     this.#clock = clock
@@ -41,7 +45,8 @@ export class Standing {
     this.#trouble = undefined
   }
 
-  failed(trouble: Trouble, reason: string): void {
+  failed(trouble: Trouble, answer: string): void {
+    const reason = this.redact(answer)
     if (this.#trouble !== trouble) {
       const sentence = trouble === 'blocked' ? 'a connector waits until its set-up is mended' : 'messages of a connector do not get through'
       this.#logger.log('warn', `${sentence}; nothing is lost`, { connector: this.#name, reason })
@@ -52,6 +57,6 @@ export class Standing {
 
   /** A record was refused. */
   refused(reason: string): void {
-    this.#lastError = { message: reason, atMs: this.#clock.realtime() }
+    this.#lastError = { message: this.redact(reason), atMs: this.#clock.realtime() }
   }
 }

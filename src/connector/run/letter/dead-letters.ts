@@ -64,7 +64,7 @@ export class DeadLetters {
       ...properties,
       userProperties: [
         ...(properties.userProperties ?? []),
-        [LETTER.reason, reason.slice(0, REASON_CHARACTERS_MAX).replaceAll('\0', '')],
+        [LETTER.reason, this.#standing.redact(reason).slice(0, REASON_CHARACTERS_MAX).replaceAll('\0', '')],
         [LETTER.topic, topic],
         [LETTER.id, id],
         [LETTER.timeMs, String(timeMs)],
