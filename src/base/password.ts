@@ -3,6 +3,7 @@
 //
 //   scrypt := 'scrypt$' N '$' r '$' p '$' salt '$' key                                       salt, key, stored key, server key: base64
 //   scram  := 'SCRAM-SHA-' ('256' | '512') '$' iterations ':' salt '$' stored key ':' server key           (RFC 5803, as PostgreSQL writes it)
+import { type ForeignPassword, parseForeignPassword, verifyForeignPassword } from './foreign-password.ts'
 import type { HashDigest, Hashing, ScryptCost } from './port/hashing.ts'
 import { saslprep } from './text/saslprep.ts'
 
@@ -23,7 +24,11 @@ export interface ScramPassword {
   readonly serverKey: Buffer
 }
 
-export type StoredPassword = ScryptPassword | ScramPassword
+export type StoredPassword = ScryptPassword | ScramPassword | ForeignPassword
+
+/** Completes 'expected …'. */
+export const HASH_EXPECTED =
+  'a hash of robustmq --hash-password, mosquitto_passwd (without "name:"), bcrypt, Argon2, mosquitto-go-auth or Django'
 
 /** 32 MiB and some 60 ms of one core. */
 export const SCRYPT_COST: ScryptCost = Object.freeze({ rounds: 32_768, blockSize: 8, parallel: 1 })
@@ -53,7 +58,7 @@ export function parseStoredPassword(text: string): StoredPassword | undefined {
   const scrypt = SCRYPT.exec(text)
   if (scrypt !== null) return parseScrypt(scrypt)
   const scram = SCRAM.exec(text)
-  return scram === null ? undefined : parseScram(scram)
+  return scram === null ? parseForeignPassword(text) : parseScram(scram)
 }
 
 function parseScrypt(match: RegExpExecArray): ScryptPassword | undefined {
@@ -74,7 +79,7 @@ function parseScram(match: RegExpExecArray): ScramPassword | undefined {
   return { kind: 'scram', digest, iterations, salt, storedKey, serverKey }
 }
 
-export function formatStoredPassword(stored: StoredPassword): string {
+export function formatStoredPassword(stored: ScryptPassword | ScramPassword): string {
   if (stored.kind === 'scrypt') {
     const { rounds, blockSize, parallel } = stored.cost
     return `scrypt$${rounds}$${blockSize}$${parallel}$${toBase64(stored.salt)}$${toBase64(stored.key)}`
@@ -112,6 +117,7 @@ export async function verifyPassword(hashing: Hashing, password: Buffer, stored:
     const form = preparedPassword(password)
     return !form.equals(password) && isKeyOf(form)
   }
+  if (stored.kind !== 'scram') return verifyForeignPassword(hashing, password, stored)
   const { digest, salt, iterations, storedKey } = stored
   return hashing.isEqual((await hashForScram(hashing, digest, password, salt, iterations)).storedKey, storedKey)
 }

@@ -22,6 +22,7 @@ export class NodeHttp implements HttpClient {
   readonly #answerBytesMax: number
   readonly #plain: PlainAgent
   readonly #tls: TlsAgent
+  #isClosed = false
 
   constructor({ connectionsMax, answerBytesMax, ca }: HttpLimits = LIMITS) {
     const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: IDLE_MS }
@@ -30,10 +31,24 @@ export class NodeHttp implements HttpClient {
     this.#tls = new TlsAgent({ ...pool, ca })
   }
 
-  send({ method, url, headers, body, timeoutMs }: HttpRequest): Promise<HttpOutcome> {
+  async send(request: HttpRequest): Promise<HttpOutcome> {
+    const signal = AbortSignal.timeout(request.timeoutMs)
+    try {
+      let outcome = await this.#attempt(request, signal)
+      // Each such attempt removes a connection from the pool, so a new one is opened in the end.
+      while (outcome === 'stale') outcome = await this.#attempt(request, signal)
+      return outcome
+    } catch (error) {
+      // A malformed URL or header. The message would quote it, with its secrets.
+      return { kind: 'failed', reason: (error as NodeJS.ErrnoException).code ?? 'ERR_INVALID_URL' }
+    }
+  }
+
+  /** 'stale': the server or a proxy had closed the idle connection that the request went over. */
+  #attempt({ method, url, headers, body, timeoutMs }: HttpRequest, signal: AbortSignal): Promise<HttpOutcome | 'stale'> {
     const isTls = url.startsWith('https:')
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
-    const options = { method, headers: { ...headers, ...length }, signal: AbortSignal.timeout(timeoutMs) }
+    const options = { method, headers: { ...headers, ...length }, signal }
     return new Promise((resolve) => {
       const fail = (error: NodeJS.ErrnoException): void =>
         resolve({
@@ -41,7 +56,9 @@ export class NodeHttp implements HttpClient {
           reason: error.name === 'AbortError' ? `no answer within ${timeoutMs} ms` : (error.code ?? error.message),
         })
       const request = isTls ? requestTls(url, { ...options, agent: this.#tls }) : requestPlain(url, { ...options, agent: this.#plain })
+      let isAnswered = false
       request.on('response', (response) => {
+        isAnswered = true
         const { statusCode: status = 0, headers: answered } = response
         const chunks: Buffer[] = []
         let size = 0
@@ -59,12 +76,17 @@ export class NodeHttp implements HttpClient {
         response.on('error', fail)
         response.on('end', finish)
       })
-      request.on('error', fail)
+      request.on('error', (error: NodeJS.ErrnoException) => {
+        const isReset = error.code === 'ECONNRESET' || error.code === 'EPIPE'
+        if (isReset && request.reusedSocket && !isAnswered && !this.#isClosed) resolve('stale')
+        else fail(error)
+      })
       request.end(body)
     })
   }
 
   close(): void {
+    this.#isClosed = true
     this.#plain.destroy()
     this.#tls.destroy()
   }

@@ -44,11 +44,8 @@ export interface DirectorySettings {
   readonly filter: string
 }
 
-/** A key for some algorithms of RFC 7518, and for no others. */
-export interface VerifyingKey {
-  readonly algorithms: readonly string[]
-  verify(algorithm: string, content: Buffer, signature: Buffer): boolean
-}
+/** RFC 7517. */
+export type JsonWebKey = Readonly<Record<string, unknown>>
 
 /** Where a server listens. */
 export interface SocketAddress {
@@ -90,7 +87,6 @@ export interface SourceClients {
   http(limits: SourceLimits & { readonly answerBytesMax: number }): ServiceClient
   /** Connects at once. The handler is told nothing before this has returned. */
   socket(address: SocketAddress, handler: SocketHandler): OutgoingSocket
-  secretKey(secret: Buffer): VerifyingKey
-  /** In PEM, a public key or a certificate; or a JSON Web Key (RFC 7517). Undefined when there is none that tokens can be signed for. */
-  publicKey(key: Buffer | Readonly<Record<string, unknown>>): VerifyingKey | undefined
+  /** Reads a public key or a certificate. Undefined unless it has a key that can verify tokens. */
+  publicKey(pem: Buffer): JsonWebKey | undefined
 }

@@ -46,8 +46,12 @@ function mapCredentials(text: string, map: (credential: string) => string): stri
   // Without a host, or with an '@' that may belong to the query, the parts cannot be told apart.
   if (!isHostList || /^[^?#]*[?#].*=/s.test(login ?? '')) return scheme + map(text.slice(scheme.length))
   const segments = path.split('/').map((segment) => (/^http/i.test(scheme) && isPathToken(segment) ? map(segment) : segment))
-  const parameters = query.replace(/([?#;&])(?:([^=#;&]*)=(?=[^=#;&]))?([^#;&]*)/g, (whole, mark, name: string | undefined, value: string) =>
-    PUBLIC_PARAMETER.test(name ?? '') || value.replace(PLACEHOLDER, '') === '' ? whole : `${mark}${name === undefined ? '' : `${name}=`}${map(value)}`,
+  const parameters = query.replace(
+    /([?#;&])(?:([^=#;&]*)=(?=[^=#;&]))?([^#;&]*)/g,
+    (whole, mark, name: string | undefined, value: string) =>
+      PUBLIC_PARAMETER.test(name ?? '') || value.replace(PLACEHOLDER, '') === ''
+        ? whole
+        : `${mark}${name === undefined ? '' : `${name}=`}${map(value)}`,
   )
   return scheme + (login === undefined ? '' : `${mapLogin(login, map)}@`) + hosts + segments.join('/') + parameters
 }

@@ -14,7 +14,8 @@ const PREFIX_LENGTH = 16
 /** Replaces each of the secrets, in the encodings in which it may be quoted, by `mask`. */
 export function redactor(secrets: readonly (string | undefined)[], mask = MASK): Redact {
   const forms = new Set(secrets.flatMap((secret) => (secret === undefined ? [] : partsOf(secret.trim()))).flatMap(encodingsOf))
-  forms.delete('')
+  // A small number, as in ?v=1, protects nothing, and would be found in addresses and status codes.
+  for (const form of forms) if (/^\d{0,3}$/.test(form)) forms.delete(form)
   return (text) => {
     const ranges = [...forms].flatMap((form) => occurrences(text, form)).sort(([a], [b]) => a - b)
     let redacted = ''
@@ -45,7 +46,14 @@ function partsOf(secret: string): readonly string[] {
     return [secret, path, ...secretsOfUrl(secret)]
   }
   const token = secret.replace(AUTHORIZATION_SCHEME, '')
-  return /^Basic /i.test(secret) ? [token, Buffer.from(token, 'base64').toString().replace(/^[^:]*:/, '')] : [token]
+  return /^Basic /i.test(secret)
+    ? [
+        token,
+        Buffer.from(token, 'base64')
+          .toString()
+          .replace(/^[^:]*:/, ''),
+      ]
+    : [token]
 }
 
 const HTML_ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' }

@@ -55,6 +55,9 @@ export function hasMistypedReference(text: string): boolean {
 export const REFERENCE_EXPECTED =
   'a reference written exactly as ${env:NAME} or ${file:PATH}; if this text is the secret itself, put it in a variable or file and refer to that'
 
+/** For passwords that are set through the API, which must not read the node's environment. */
+export const REFERENCE_REFUSED = 'expected the password itself: ${env:…} and ${file:…} are resolved only in the configuration'
+
 export const secretPath = (dataPath: string, name: string): string =>
   name.startsWith('/') ? name : `${dataPath}/${SECRETS_DIRECTORY}/${name}`
 

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about users of MQTT and the rules that say what they may do. What they change binds connected clients within a second.
+
 import { z } from 'zod'
 import type { UserRow } from '#base/config/security-table'
 import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
+import { formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
 import type { Ports } from '#base/port/ports'
+import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { userNameOf } from '#base/text/saslprep'
 import { type ApiRoute, FIRST_QUERY, firstOf, listOf, RequestProblem, route } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
@@ -222,8 +224,9 @@ const firstUser = (anonymousCount: number): PlatformError =>
 async function hashOf({ hashing, random }: PasswordPorts, password: string | undefined, hash: string | undefined): Promise<string> {
   if ((password === undefined) === (hash === undefined))
     throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
+  if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
   if (password !== undefined) return formatStoredPassword(await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES)))
   if (hash === undefined || parseStoredPassword(hash) === undefined)
-    throw new RequestProblem([{ field: 'body.passwordHash', message: 'expected a hash as `robustmq --hash-password` makes it' }])
+    throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
   return hash
 }

@@ -365,6 +365,12 @@ export class Security {
         first: firstPlain,
       })
     }
+    for (const { name, audience } of this.#settings.authentication.jwt) {
+      if (audience !== undefined) continue
+      this.#logger.log('warn', 'a JWT source has no audience, so it accepts tokens that were issued for other services; set audience', {
+        source: name,
+      })
+    }
     const idle = idleRules(this.#settings.acl)
     if (idle.length > 0) this.#logger.log('warn', 'access rules have topics that nothing can match', { count: idle.length, first: idle[0] })
   }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // An LDAP directory: the entry of the user is looked for, and its password tried by a bind.
+
 import type { Client } from 'ldapts'
-import { PlatformError } from '#base/error'
+import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import type { DirectoryAnswer, DirectoryClient, DirectorySettings, SourceLimits } from '#base/port/source-client'
+import { serverNameOf } from './server-name.ts'
 
 type Package = typeof import('ldapts')
 
@@ -22,13 +24,14 @@ export class LdapSource implements DirectoryClient {
     // A bind without a password is anonymous, and succeeds (RFC 4513 section 5.1.2).
     if (text === '' || !Buffer.from(text, 'utf8').equals(password)) return 'wrong'
     const ldap = await loadOptional('ldapts', () => import('ldapts'))
-    const client = new ldap.Client({ url: this.#settings.url, timeout: this.#timeoutMs, connectTimeout: this.#timeoutMs })
+    const { url, base, bindDn, bindPassword = '' } = this.#settings
+    const tls = url.startsWith('ldaps:') ? { tlsOptions: serverNameOf(url) } : {}
+    const client = new ldap.Client({ url, ...tls, timeout: this.#timeoutMs, connectTimeout: this.#timeoutMs })
     try {
-      const { bindDn, bindPassword = '' } = this.#settings
-      if (bindDn !== undefined) await client.bind(bindDn, bindPassword)
-      const name = await this.#findEntry(ldap, client, userName)
+      if (bindDn !== undefined) await client.bind(bindDn, bindPassword).catch(failed('bind as bind_dn'))
+      const name = await this.#findEntry(ldap, client, userName).catch(failed(`search below ${base}`))
       if (name === undefined) return 'unknown'
-      return (await isBound(ldap, client, name, text)) ? 'right' : 'wrong'
+      return (await isBound(ldap, client, name, text).catch(failed('bind as the user'))) ? 'right' : 'wrong'
     } finally {
       await client.unbind().catch(() => undefined)
     }
@@ -53,17 +56,27 @@ export class LdapSource implements DirectoryClient {
     const exact = searchEntries.filter((entry) =>
       Object.entries(entry).some(([name, values]) => isAttribute(name) && [values].flat().some((value) => String(value) === userName)),
     )
-    if (exact.length > 1) throw new PlatformError(ERROR_CODES.invalid, `the directory has more than one entry for a user below ${base}`)
+    if (exact.length > 1) throw new PlatformError(ERROR_CODES.invalid, 'the directory has more than one entry for a user')
     return exact[0]?.dn
   }
 }
 
-async function isBound({ InvalidCredentialsError }: Package, client: Client, name: string, password: string): Promise<boolean> {
+/** The client's messages are often a bare result code; the name of the error says what the code means. */
+const failed =
+  (step: string) =>
+  (error: Error): never => {
+    throw new PlatformError(ERROR_CODES.unreachable, `cannot ${step}: ${error.name}: ${messageOf(error).trim()}`)
+  }
+
+/** Results of a bind that concern the account (RFC 4511 appendix A): constraintViolation for a locked one, inappropriateAuthentication, invalidCredentials. */
+const ACCOUNT_REFUSED: readonly number[] = [19, 48, 49]
+
+async function isBound({ ResultCodeError }: Package, client: Client, name: string, password: string): Promise<boolean> {
   try {
     await client.bind(name, password)
     return true
   } catch (error) {
-    if (error instanceof InvalidCredentialsError) return false
+    if (error instanceof ResultCodeError && ACCOUNT_REFUSED.includes(error.code)) return false
     throw error
   }
 }

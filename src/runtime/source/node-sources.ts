@@ -3,6 +3,7 @@
 import type {
   DirectoryClient,
   DirectorySettings,
+  JsonWebKey,
   OutgoingSocket,
   RecordClient,
   ServiceClient,
@@ -10,16 +11,15 @@ import type {
   SocketHandler,
   SourceClients,
   SourceLimits,
-  VerifyingKey,
 } from '#base/port/source-client'
 import { NodeHttp } from '../node-http.ts'
 import { openSocket } from '../socket/outgoing-socket.ts'
 import { LdapSource } from './ldap-source.ts'
 import { openMysql } from './mysql-source.ts'
 import { openPostgresql } from './postgresql-source.ts'
+import { publicKey } from './public-key.ts'
 import { RedisSource } from './redis-source.ts'
 import { SqlSource } from './sql-source.ts'
-import { publicKey, secretKey } from './verifying-key.ts'
 
 export class NodeSources implements SourceClients {
   sql(url: string, statement: string, limits: SourceLimits): RecordClient {
@@ -43,11 +43,7 @@ export class NodeSources implements SourceClients {
     return openSocket(address, handler)
   }
 
-  secretKey(secret: Buffer): VerifyingKey {
-    return secretKey(secret)
-  }
-
-  publicKey(key: Buffer | Readonly<Record<string, unknown>>): VerifyingKey | undefined {
-    return publicKey(key)
+  publicKey(pem: Buffer): JsonWebKey | undefined {
+    return publicKey(pem)
   }
 }

@@ -114,6 +114,8 @@ suite('databases', () => {
     const { access, kind, lines } = newSecurity(context, { redis: [redis] })
     assert.equal((await access('right')).account?.superuser, true)
     assert.deepEqual([await kind('wrong'), await kind('right', 'bob'), await kind('right', 'text')], ['refused', 'refused', 'failed'])
+    assert.equal(await client.sendCommand(['CLIENT', 'KILL', 'TYPE', 'normal']), 1)
+    assert.equal(await kind('right'), 'accepted', 'an idle disconnect costs no login')
     await client.close()
     server.process.kill('SIGSTOP')
     const slow = newSecurity(context, { redis: [{ ...redis, timeout: '300ms' }] })

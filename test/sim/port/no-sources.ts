@@ -12,6 +12,5 @@ export const NO_SOURCES: SourceClients = Object.freeze({
   ldap: refuse,
   http: refuse,
   socket: refuse,
-  secretKey: refuse,
   publicKey: refuse,
 })

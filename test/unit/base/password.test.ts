@@ -1,21 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  formatStoredPassword,
-  hashForScram,
-  hashWithScrypt,
-  ITERATIONS_MIN,
-  parseStoredPassword,
-  type StoredPassword,
-  verifyPassword,
-} from '#base/password'
+import { formatStoredPassword, hashForScram, hashWithScrypt, ITERATIONS_MIN, parseStoredPassword, verifyPassword } from '#base/password'
 import { saslprep } from '#base/text/saslprep'
 import { NodeHashing } from '#runtime'
 
 const hashing = new NodeHashing(16)
 const SALT = Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64')
-const stored = async (): Promise<readonly StoredPassword[]> => [
+const stored = async () => [
   await hashWithScrypt(hashing, Buffer.from('pencil'), SALT),
   await hashForScram(hashing, 'sha256', Buffer.from('pencil'), SALT, ITERATIONS_MIN),
   await hashForScram(hashing, 'sha512', Buffer.from('pencil'), SALT, ITERATIONS_MIN),
@@ -25,7 +17,7 @@ test('a stored password accepts its own password and no other, in each form and 
   for (const form of await stored()) {
     const text = formatStoredPassword(form)
     const read = parseStoredPassword(text)
-    assert.ok(read !== undefined, text)
+    assert.ok(read?.kind === 'scrypt' || read?.kind === 'scram', text)
     assert.equal(formatStoredPassword(read), text)
     assert.equal(await verifyPassword(hashing, Buffer.from('pencil'), read), true, text)
     for (const wrong of ['', 'penci', 'pencil ', 'Pencil']) assert.equal(await verifyPassword(hashing, Buffer.from(wrong), read), false)

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [security]: who may connect, and what they may do.
-import { secret } from '../secret-key.ts'
+
 import { parseIpNetwork } from '../../ip-network.ts'
-import { ITERATIONS_DEFAULT, ITERATIONS_MIN, parseStoredPassword } from '../../password.ts'
+import { HASH_EXPECTED, ITERATIONS_DEFAULT, ITERATIONS_MIN, parseStoredPassword } from '../../password.ts'
 import { saslprep } from '../../text/saslprep.ts'
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, duration, integer, integers, optional, section, tables, text, texts } from '../key.ts'
+import { secret } from '../secret-key.ts'
 import { FLAPPING } from './operation-schema.ts'
 
 const NETWORK = {
@@ -29,8 +30,7 @@ const USERS = tables(
       secret({
         example: EXAMPLE_HASH,
         pattern: { test: (hash) => parseStoredPassword(hash) !== undefined },
-        expected:
-          'a hash: scrypt$N$r$p$salt$key or SCRAM-SHA-256$iterations:salt$stored-key:server-key (or -512), the last parts in base64',
+        expected: HASH_EXPECTED,
         text: 'The hashed password. A client that authenticates by SCRAM needs a hash of its mechanism, or a plain password.',
       }),
     ),
@@ -77,13 +77,13 @@ const ACL = tables(
 
 export const SECURITY = section('Who may connect, and what they may do.', {
   allowAnonymous: {
-...boolean({
-    default: true,
-    reload: true,
-    text: 'Accept clients without a user name. Must be set before other machines can reach a listener without users.',
-  }),
-defaultText: 'false once this configuration has users or authentication sources, otherwise true',
-},
+    ...boolean({
+      default: true,
+      reload: true,
+      text: 'Accept clients without a user name. Must be set before other machines can reach a listener without users.',
+    }),
+    defaultText: 'false once this configuration has users or authentication sources, otherwise true',
+  },
   aclDefault: choice({
     default: 'allow',
     values: ['allow', 'deny'],

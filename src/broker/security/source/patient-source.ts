@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // A source as a chain asks it: with a time-out and a limit on the clients that wait, so that one which hangs holds up nobody else; and with its answers
 // remembered for a while, if that is wanted.
-import { PlatformError } from '#base/error'
+
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Hashing } from '#base/port/hashing'
+import type { Redact } from '#base/secret/redaction'
 import type { Authenticator, Credentials, Verdict } from '../authenticator.ts'
 import type { UserSource } from './user-source.ts'
 
@@ -32,19 +34,26 @@ export class PatientSource implements Authenticator {
   readonly #hashing: Hashing
   /** Makes what is remembered useless to who reads the memory. */
   readonly #secret: Buffer
+  readonly #redact: Redact
   readonly #patience: Patience
   readonly #source: UserSource
   readonly #waiting = new Set<() => void>()
   readonly #remembered = new Map<string, Remembered>()
   #asking = 0
 
-  constructor(name: string, source: UserSource, patience: Patience, ground: { clock: Clock; hashing: Hashing; secret: Buffer }) {
+  constructor(
+    name: string,
+    source: UserSource,
+    patience: Patience,
+    ground: { clock: Clock; hashing: Hashing; secret: Buffer; redact: Redact },
+  ) {
     this.name = name
     this.#source = source
     this.#patience = patience
     this.#clock = ground.clock
     this.#hashing = ground.hashing
     this.#secret = ground.secret
+    this.#redact = ground.redact
   }
 
   async check(credentials: Credentials): Promise<Verdict> {
@@ -81,7 +90,10 @@ export class PatientSource implements Authenticator {
       const begin = (): void => {
         isAsking = true
         this.#asking++
-        void this.#source.check(credentials).then(resolve, reject).finally(end)
+        void this.#source
+          .check(credentials)
+          .then(resolve, (error: unknown) => reject(this.#redacted(error)))
+          .finally(end)
       }
       const timer = this.#clock.after(timeoutMs, () => {
         this.#waiting.delete(begin)
@@ -91,6 +103,10 @@ export class PatientSource implements Authenticator {
       if (this.#asking < askingMax) begin()
       else this.#waiting.add(begin)
     })
+  }
+
+  #redacted(error: unknown): PlatformError {
+    return new PlatformError(isPlatformError(error) ? error.code : ERROR_CODES.unreachable, this.#redact(messageOf(error)))
   }
 
   #callNext(): void {

@@ -1,19 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a web service answers: an object in JSON, or nothing that counts.
+// Asks a web service for a JSON object. Any other answer is a failure, whatever its status.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { HttpRequest } from '#base/port/http'
 import type { ServiceClient } from '#base/port/source-client'
 import { parseJsonObject } from '#base/text/json'
 
-/** Rejects with unreachable when there is no answer, and with invalid when it has another status than 200 or is no object. */
+export const TOO_MANY_REQUESTS = 429
+
+/**
+ * Rejects with unreachable when there is no answer, and with invalid, whose detail has the `status`, when the answer is not 200 with an object.
+ * Messages name the server only, since the rest of the URL may hold a secret.
+ */
 export async function askService(http: ServiceClient, request: HttpRequest): Promise<Readonly<Record<string, unknown>>> {
-  const outcome = await http.send(request)
-  if (outcome.kind === 'failed') throw new PlatformError(ERROR_CODES.unreachable, `no answer from ${request.url}: ${outcome.reason}`)
-  const answer = outcome.status === 200 ? parseJsonObject(outcome.body) : undefined
+  const { origin } = new URL(request.url)
+  // Web application firewalls reject requests without a User-Agent.
+  const outcome = await http.send({ ...request, headers: { 'user-agent': 'robustmq', ...request.headers } })
+  if (outcome.kind === 'failed') throw new PlatformError(ERROR_CODES.unreachable, `no answer from ${origin}: ${outcome.reason}`)
+  const { status, body } = outcome
+  const answer = status === 200 ? parseJsonObject(body.replace(/^\ufeff/, '')) : undefined
   if (answer !== undefined) return answer
-  throw new PlatformError(
-    ERROR_CODES.invalid,
-    `${request.url} answered ${outcome.status} without an object in JSON, or with too long a one`,
-  )
+  throw new PlatformError(ERROR_CODES.invalid, `${origin} answered ${status}: ${explain(status)}`, { detail: { status } })
+}
+
+function explain(status: number): string {
+  if (status === TOO_MANY_REQUESTS) return 'it is throttling this node'
+  if (status >= 300 && status < 400) return 'redirects are not followed, so configure the final URL'
+  return status === 200 ? 'the body is not a JSON object, or is too long' : 'expected 200 with a JSON object'
 }

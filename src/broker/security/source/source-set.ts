@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The outside sources of the configuration, opened. One that a reload leaves as it is keeps its connections and what it remembers.
+
 import { type AuthenticationSettings, SOURCE_LISTS } from '#base/config/authentication'
 import { isSame } from '#base/config/reload'
-import { SOURCE_DEFAULTS } from '#base/config/section/authentication-schema'
+import { JWT_ALGORITHMS, SOURCE_DEFAULTS } from '#base/config/section/authentication-schema'
 import type { Ports } from '#base/port/ports'
 import type { SourceLimits } from '#base/port/source-client'
+import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import type { Credentials } from '../authenticator.ts'
 import { DirectorySource } from './directory-source.ts'
 import { type Patience, PatientSource } from './patient-source.ts'
@@ -86,7 +88,7 @@ export class SourceSet {
     })
     const place = (settings[list] as readonly object[]).indexOf(row)
     const { source, patience } = this.#sourceOf(settings, list, place, accept)
-    const ground = { clock: this.#ports.clock, hashing: this.#ports.hashing, secret: this.#secret }
+    const ground = { clock: this.#ports.clock, hashing: this.#ports.hashing, secret: this.#secret, redact: redactor(credentialsOf(row)) }
     return { list, row, revision, authenticator: new PatientSource(row.name, source, patience, ground) }
   }
 
@@ -140,17 +142,24 @@ export class SourceSet {
   }
 
   #tokens(row: Row<'jwt'>, accept: AccountMaker): UserSource {
-    const { algorithms, issuer, audience, userClaim = 'sub', rightsClaim, leeway: leewayMs = SOURCE_DEFAULTS.leewayMs } = row
+    const {
+      algorithms = JWT_ALGORITHMS,
+      issuer,
+      audience,
+      userClaim = 'sub',
+      rightsClaim,
+      leeway: leewayMs = SOURCE_DEFAULTS.leewayMs,
+    } = row
     const settings = { algorithms, issuer, audience, userClaim, rightsClaim, leewayMs }
     return new TokenSource(settings, this.#keysOf(row), () => this.#ports.clock.realtime(), accept)
   }
 
   #keysOf({ secret, publicKey, jwksUrl = '', ...row }: Row<'jwt'>): TokenKeys {
     const { sources } = this.#ports
-    if (secret !== undefined) return new SecretKey(sources.secretKey(Buffer.from(secret)))
+    if (secret !== undefined) return new SecretKey(Buffer.from(secret))
     if (publicKey !== undefined) return new FileKey(publicKey, this.#ports)
     const limits = { ...limitsOf(row), connectionsMax: 1, answerBytesMax: KEY_SET_BYTES_MAX }
-    return new PublishedKeys(jwksUrl, limits.timeoutMs, sources.http(limits), this.#ports)
+    return new PublishedKeys(jwksUrl, limits.timeoutMs, sources.http(limits), this.#ports.clock)
   }
 
   #patienceOf(row: Asked): Patience {
@@ -158,6 +167,13 @@ export class SourceSet {
     return { timeoutMs, askingMax: connectionsMax, waitingMax: this.#waitingMax, cacheMs: row.cache ?? SOURCE_DEFAULTS.cacheMs }
   }
 }
+
+/** What a source sends to its server to identify this node. */
+const credentialsOf = (row: Partial<Row<'http'> & Row<'ldap'>>): readonly (string | undefined)[] => [
+  row.authorization,
+  row.bindPassword,
+  ...secretsOfUrl(row.url),
+]
 
 const limitsOf = ({ timeout, connections }: Omit<Asked, 'name'>): SourceLimits => ({
   timeoutMs: timeout ?? SOURCE_DEFAULTS.timeoutMs,

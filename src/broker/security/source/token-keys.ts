@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys by which the tokens of one issuer are verified: one that is given, or those that the issuer publishes.
-import { PlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
-import type { ServiceClient, SourceClients, VerifyingKey } from '#base/port/source-client'
+import type { ServiceClient, SourceClients } from '#base/port/source-client'
 import { isJsonObject } from '#base/text/json'
-import { askService } from './service-answer.ts'
+import { askService, TOO_MANY_REQUESTS } from './service-answer.ts'
+import type { VerifyingKey } from './token.ts'
 
 export interface TokenKeys {
   /** Those that may have signed a token with this key id. Rejects when they cannot be had. */
@@ -85,7 +86,6 @@ interface PublishedKey {
 export class PublishedKeys implements TokenKeys {
   readonly #url: string
   readonly #clock: Clock
-  readonly #sources: SourceClients
   readonly #http: ServiceClient
   readonly #timeoutMs: number
   #keys: readonly PublishedKey[] = []
@@ -94,12 +94,11 @@ export class PublishedKeys implements TokenKeys {
   #request: Promise<void> | undefined
   #failure: unknown
 
-  constructor(url: string, timeoutMs: number, http: ServiceClient, { clock, sources }: Pick<KeyPorts, 'clock' | 'sources'>) {
+  constructor(url: string, timeoutMs: number, http: ServiceClient, clock: Clock) {
     this.#url = url
     this.#timeoutMs = timeoutMs
     this.#http = http
     this.#clock = clock
-    this.#sources = sources
   }
 
   async find(keyId: string | undefined): Promise<readonly VerifyingKey[]> {
@@ -112,6 +111,8 @@ export class PublishedKeys implements TokenKeys {
     if (known.length > 0) return known
     // Issuers change their keys, and sign with a new one soon after it is published.
     await this.#refresh()
+    // While the issuer is down, an unknown key says nothing against the token.
+    if (this.#failure !== undefined) throw this.#failure
     return this.#named(keyId)
   }
 
@@ -126,7 +127,8 @@ export class PublishedKeys implements TokenKeys {
   /** Asks the issuer, unless that was done a moment ago. All who want keys wait for one answer. Never rejects. */
   #refresh(): Promise<void> {
     if (this.#request !== undefined) return this.#request
-    const pauseMs = this.#failure === undefined ? REQUEST_PAUSE_MS : RETRY_PAUSE_MS
+    const isThrottled = isPlatformError(this.#failure) && this.#failure.detail['status'] === TOO_MANY_REQUESTS
+    const pauseMs = this.#failure === undefined || isThrottled ? REQUEST_PAUSE_MS : RETRY_PAUSE_MS
     const nowMs = this.#clock.monotonic()
     if (nowMs - this.#requestedMs < pauseMs) return Promise.resolve()
     this.#requestedMs = nowMs
@@ -150,12 +152,19 @@ export class PublishedKeys implements TokenKeys {
   async #receive(): Promise<readonly PublishedKey[]> {
     const headers = { accept: 'application/json' }
     const request = { method: 'GET', url: this.#url, headers, body: undefined, timeoutMs: this.#timeoutMs }
-    const { keys: listed } = await askService(this.#http, request)
-    if (!Array.isArray(listed)) throw new PlatformError(ERROR_CODES.invalid, `${this.#url} answered without a set of keys`)
-    return listed.slice(0, KEYS_MAX).flatMap((listedKey: unknown) => {
-      if (!isJsonObject(listedKey) || listedKey['use'] === 'enc') return []
-      const key = this.#sources.publicKey(listedKey)
-      return key === undefined ? [] : [{ id: listedKey['kid'], key }]
-    })
+    const { keys: listed, jwks_uri: discovered } = await askService(this.#http, request)
+    if (!Array.isArray(listed)) {
+      const advice = discovered === undefined ? '' : ': this is an OpenID discovery document, so use its jwks_uri'
+      throw new PlatformError(ERROR_CODES.invalid, `jwks_url answered without a set of keys${advice}`)
+    }
+    return listed.flatMap(publishedKey).slice(0, KEYS_MAX)
   }
+}
+
+/** Only public signature keys count: with a published HMAC secret anybody could sign. */
+function publishedKey(listed: unknown): readonly PublishedKey[] {
+  if (!isJsonObject(listed)) return []
+  // Other members are dropped, because Web Crypto refuses public keys whose key_ops include "sign".
+  const { kid, use, kty, alg, n, e, crv, x, y } = listed
+  return use !== 'enc' && (kty === 'RSA' || kty === 'EC') ? [{ id: kid, key: { kty, alg, n, e, crv, x, y } }] : []
 }

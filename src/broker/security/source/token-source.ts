@@ -3,13 +3,12 @@
 import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { expiryOf, objectionTo, readToken, type Token, type TokenTerms } from './token.ts'
+import { expiryOf, objectionTo, type Token, TokenReader, type TokenTerms } from './token.ts'
 import type { TokenKeys } from './token-keys.ts'
-import { readRights, type SourceRights, type UserSource } from './user-source.ts'
+import { KEYS_EXPECTED, readRights, type SourceRights, type UserSource, unknownClaimKey } from './user-source.ts'
 
 export interface TokenSettings extends TokenTerms {
-  /** Undefined for all that fit the key. */
-  readonly algorithms: readonly string[] | undefined
+  readonly algorithms: readonly string[]
   readonly issuer: string | undefined
   readonly userClaim: string
   readonly rightsClaim: string | undefined
@@ -23,6 +22,7 @@ const NO_RIGHTS: SourceRights = Object.freeze({ superuser: false, rules: [] })
 
 export class TokenSource implements UserSource {
   readonly #settings: TokenSettings
+  readonly #reader = new TokenReader()
   readonly #keys: TokenKeys
   readonly #nowMs: () => number
   readonly #accept: AccountMaker
@@ -37,7 +37,7 @@ export class TokenSource implements UserSource {
 
   async check({ password }: Credentials): Promise<Verdict> {
     const { issuer, userClaim, rightsClaim, leewayMs } = this.#settings
-    const token = readToken(password)
+    const token = await this.#reader.read(password)
     if (token === undefined || (issuer !== undefined && token.claims['iss'] !== issuer)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
     const objection = objectionTo(token.claims, this.#settings, this.#nowMs())
@@ -48,6 +48,8 @@ export class TokenSource implements UserSource {
     }
     const rights = rightsClaim === undefined ? undefined : token.claims[rightsClaim]
     if (rights !== undefined && !isJsonObject(rights)) return distrusted(`has no rights as its claim ${rightsClaim}`)
+    const unknown = rights && unknownClaimKey(rights)
+    if (unknown !== undefined) return distrusted(`has the unknown key "${unknown}" in its claim ${rightsClaim}: ${KEYS_EXPECTED}`)
     return this.#accept(userNameOf(userName), rights === undefined ? NO_RIGHTS : readRights(rights), expiryOf(token.claims, leewayMs))
   }
 
@@ -55,10 +57,10 @@ export class TokenSource implements UserSource {
     this.#keys.close()
   }
 
-  async #isSigned({ algorithm, keyId, content, signature }: Token): Promise<boolean> {
-    if (this.#settings.algorithms?.includes(algorithm) === false) return false
-    const keys = await this.#keys.find(keyId)
-    return keys.some((key) => key.algorithms.includes(algorithm) && key.verify(algorithm, content, signature))
+  async #isSigned(token: Token): Promise<boolean> {
+    if (!this.#settings.algorithms.includes(token.algorithm)) return false
+    for (const key of await this.#keys.find(token.keyId)) if (await token.isSignedBy(key)) return true
+    return false
   }
 }
 

@@ -1,35 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
-// A JSON Web Token (RFC 7519) in the compact form of RFC 7515, taken apart and not yet believed.
-import { parseJsonObject } from '#base/text/json'
+// JSON Web Tokens (RFC 7519). jose, loaded with the first token, decodes them and verifies signatures. The claims are checked here:
+// by the node's clock, and without refusing an `iat` that is a string, which some issuers write (D-987).
+import type { JsonWebKey } from '#base/port/source-client'
 
+/** An HMAC secret or a public key. jose uses each only for the algorithms of its own kind. */
+export type VerifyingKey = Uint8Array | JsonWebKey
+
+/** Decoded, and not yet verified. */
 export interface Token {
   readonly algorithm: string
-  /** Which key of the issuer has signed it, if that is said. */
   readonly keyId: string | undefined
   readonly claims: Readonly<Record<string, unknown>>
-  /** What is signed. */
-  readonly content: Buffer
-  readonly signature: Buffer
+  isSignedBy(key: VerifyingKey): Promise<boolean>
 }
 
 const TOKEN_BYTES_MAX = 16 * 1024
-const COMPACT = /^([\w-]+)\.([\w-]+)\.([\w-]*)$/
 
-/** Undefined when the password is something else. */
-export function readToken(password: Buffer): Token | undefined {
-  if (password.length > TOKEN_BYTES_MAX) return undefined
-  const [, head = '', body = '', signature = ''] = COMPACT.exec(password.toString('latin1')) ?? []
-  const header = parsePart(head)
-  const claims = parsePart(body)
-  // What a critical header asks for has to be understood (RFC 7515 section 4.1.11), and none is.
-  if (header === undefined || claims === undefined || typeof header['alg'] !== 'string' || header['crit'] !== undefined) return undefined
-  const keyId = typeof header['kid'] === 'string' ? header['kid'] : undefined
-  const content = Buffer.from(`${head}.${body}`, 'latin1')
-  return { algorithm: header['alg'], keyId, claims, content, signature: Buffer.from(signature, 'base64url') }
+export class TokenReader {
+  #jose: Promise<typeof import('jose')> | undefined
+
+  /** Undefined when the password is not a token. */
+  async read(password: Buffer): Promise<Token | undefined> {
+    if (password.length > TOKEN_BYTES_MAX) return undefined
+    this.#jose ??= import('jose')
+    const { compactVerify, decodeJwt, decodeProtectedHeader } = await this.#jose
+    const text = password.toString('latin1')
+    try {
+      const { alg, kid, crit } = decodeProtectedHeader(text)
+      // Critical extensions must be understood (RFC 7515 section 4.1.11), and none is.
+      if (typeof alg !== 'string' || crit !== undefined) return undefined
+      return {
+        algorithm: alg,
+        keyId: typeof kid === 'string' ? kid : undefined,
+        claims: decodeJwt(text),
+        isSignedBy: (key) =>
+          compactVerify(text, key).then(
+            () => true,
+            () => false,
+          ),
+      }
+    } catch {
+      return undefined
+    }
+  }
 }
-
-const parsePart = (part: string): Readonly<Record<string, unknown>> | undefined =>
-  parseJsonObject(Buffer.from(part, 'base64url').toString('utf8'))
 
 /** What a token has to say of itself. */
 export interface TokenTerms {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Somebody outside the cluster who knows users, and what he says that they may do.
+import { nearest } from '#base/config/text/nearest'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseJson } from '#base/text/json'
@@ -22,11 +23,22 @@ export interface SourceRights {
 /** Of one user and action. */
 const FILTERS_MAX = 256
 
+const ACTIONS: readonly string[] = ['publish', 'subscribe']
+const KNOWN_KEYS: readonly string[] = [...ACTIONS, 'superuser', 'is_superuser']
+export const KEYS_EXPECTED = 'expected "publish", "subscribe" or "superuser"'
+/** What other brokers and people call permissions, in lower case without separators. */
+const PERMISSION_NAME =
+  /^(mqtt|can|allow(ed)?|den(y|ied))?(publ?|publish|subs?|subscribe|subscriptions|read|write|all)?(acls?|topics?|filters?|rules|rights|permissions?|allow|deny)?$/
+const UNAMBIGUOUS_NAME = /^(pub|publish|subscribe|(pub|sub|publish|subscribe)(acl|topics))$/
+
 const TRUE: readonly unknown[] = [true, 1, '1', 'true', 't', 'yes']
 const FALSE: readonly unknown[] = [false, 0, '0', 'false', 'f', 'no', '', null, undefined]
 
 /** `given`: 'superuser', 'publish' and 'subscribe', as a database, a web service or a token has them. Throws invalid when they make no sense. */
 export function readRights(given: Readonly<Record<string, unknown>>): SourceRights {
+  const misnamed = misnamedPermission(given)
+  if (misnamed !== undefined)
+    throw new PlatformError(ERROR_CODES.invalid, `the source gives permissions under the unknown key "${misnamed}": ${KEYS_EXPECTED}`)
   const superuser = textOf(given['superuser'] ?? given['is_superuser'])
   if (!TRUE.includes(superuser) && !FALSE.includes(superuser)) throw senseless('superuser')
   return {
@@ -34,6 +46,37 @@ export function readRights(given: Readonly<Record<string, unknown>>): SourceRigh
     rules: [...rulesFor('publish', given['publish']), ...rulesFor('subscribe', given['subscribe'])],
   }
 }
+
+/**
+ * The key under which an answer has permissions that would be ignored, leaving its user unrestricted. Answers and rows also hold unrelated data,
+ * so both the name and the value must look like permissions.
+ */
+function misnamedPermission(given: Readonly<Record<string, unknown>>): string | undefined {
+  return unknownKeys(given).find((key) => {
+    const name = key.toLowerCase().replace(/[_-]/g, '')
+    // A source may serve other brokers too, each under its own keys.
+    if (restrictsAllActions(given) && !/den(y|ied)/.test(name)) return false
+    if (!PERMISSION_NAME.test(name) && nearest(name, ACTIONS) === undefined) return false
+    const value = textOf(given[key]) ?? undefined
+    if (value === undefined) return false
+    if (UNAMBIGUOUS_NAME.test(name) || (['sub', 'acl'].includes(name) && Array.isArray(value))) return true
+    return /[/#]/.test(typeof value === 'object' ? JSON.stringify(value) : String(value))
+  })
+}
+
+/** The same for the permissions claim of a token, which has no other purpose: only a scalar beside known keys passes as a remark. */
+export function unknownClaimKey(claim: Readonly<Record<string, unknown>>): string | undefined {
+  const hasKnownKey = KNOWN_KEYS.some((key) => key in claim)
+  const suspects = restrictsAllActions(claim) ? [] : unknownKeys(claim)
+  return (
+    misnamedPermission(claim) ?? suspects.find((key) => !hasKnownKey || typeof claim[key] === 'object' || /[/#]/.test(String(claim[key])))
+  )
+}
+
+const unknownKeys = (given: object): readonly string[] => Object.keys(given).filter((key) => !KNOWN_KEYS.includes(key))
+
+const restrictsAllActions = (given: Readonly<Record<string, unknown>>): boolean =>
+  ACTIONS.every((action) => given[action] !== undefined && given[action] !== null)
 
 /** Binary columns hold text, or a single bit. */
 export const textOf = (value: unknown): unknown =>

@@ -50,7 +50,7 @@ export class WebSource implements UserSource {
       case 'ignore':
         return { kind: 'unknown' }
       default:
-        throw new PlatformError(ERROR_CODES.invalid, `${this.#url} answered without a result "allow", "deny" or "ignore"`)
+        throw new PlatformError(ERROR_CODES.invalid, 'the service answered without a result "allow", "deny" or "ignore"')
     }
   }
 

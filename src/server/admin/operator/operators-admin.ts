@@ -1,14 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Logging in, and the tables of who may use the admin API.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, type Caller, KEY_ROLES, ROLES, route, TIME, TIME_GIVEN } from '#contract/http/route'
 import type { Operator } from './operator.ts'
 import type { OperatorAccess } from './operator-access.ts'
 
-const PASSWORD = z.string().min(8).max(1024).describe('At least 8 characters.')
+const PASSWORD = z
+  .string()
+  .min(8)
+  .max(1024)
+  .refine((password) => !hasReference(password), REFERENCE_REFUSED)
+  .describe('At least 8 characters.')
 const NAME = z.string().regex(/^[\w.@-]{1,128}$/, 'expected 1 to 128 letters, digits, ".", "_", "-" or "@"')
 const ROLE = z.enum(ROLES).describe('viewer: looks; operator: also acts on clients and messages; admin: also changes who may do what.')
 

@@ -59,7 +59,10 @@ action = "all"
 
 test('a user has one password, and a name of its own', () => {
   assert.match(refused(USER), /security\.users\[0\] = \{…\}: expected either password_hash or password/)
-  assert.match(refused(`${USER}password = "x"\npassword_hash = "SCRAM-SHA-256$1"`), /password_hash = "…": expected a hash: scrypt/)
+  assert.match(
+    refused(`${USER}password = "x"\npassword_hash = "SCRAM-SHA-256$1"`),
+    /password_hash = "…": expected a hash of robustmq --hash-password/,
+  )
   assert.match(
     refused(`${USER}password = "x"\n${USER}password = "y"`),
     /security\.users\[1\]\.user_name = "ann": expected a name that security\.users\[0\]/,

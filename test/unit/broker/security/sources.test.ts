@@ -27,7 +27,10 @@ function sign(claims: Json, key: string | KeyObject = SECRET, header: Json = {})
 }
 
 /** Answers each request with what `answer` makes of its body. */
-async function serve(context: TestContext, answer: (body: string) => { status?: number; body: unknown } | 'nothing'): Promise<string> {
+async function serve(
+  context: TestContext,
+  answer: (body: string) => { status?: number; body: unknown } | 'nothing' | 'reset',
+): Promise<string> {
   const server: Server = createServer((request, response) => {
     let body = ''
     request.on('data', (chunk: Buffer) => {
@@ -35,7 +38,8 @@ async function serve(context: TestContext, answer: (body: string) => { status?: 
     })
     request.on('end', () => {
       const given = answer(body)
-      if (given === 'nothing') return
+      if (given === 'reset') request.socket.resetAndDestroy()
+      if (typeof given === 'string') return
       response.writeHead(given.status ?? 200).end(typeof given.body === 'string' ? given.body : JSON.stringify(given.body))
     })
   })
@@ -107,6 +111,39 @@ suite('tokens', () => {
     const free = await access(sign(claims))
     assert.deepEqual([free.mayPublish('x', 1, true), free.maySubscribe('a/#', 1)], [true, false])
     assert.equal((await access(sign({ ...claims, mqtt: { superuser: true } }))).maySubscribe('#', 2), true)
+  })
+
+  test('a permissions claim with unknown keys is refused unless they cannot matter', async (context) => {
+    const { login, kind } = newSecurity(context, { jwt: [jwt] })
+    const token = (mqtt: Json): string => sign({ sub: 'ann', aud: 'robustmq', iat: '1700000000', mqtt })
+    const both = { publish: ['a'], subscribe: ['a'] }
+    const refused = { pub: {}, Publish: {}, subscibe: { publish: ['a'] }, listen: { superuser: false }, deny: both }
+    for (const [key, known] of Object.entries(refused)) {
+      const verdict = await login(token({ ...known, [key]: ['a/#'] }))
+      assert.ok(verdict.kind === 'distrusted' && verdict.why.includes(`unknown key "${key}"`), key)
+    }
+    for (const claim of [{}, { publish: ['a'], version: 2 }, { ...both, pub: ['a'] }]) assert.equal(await kind(token(claim)), 'accepted')
+  })
+
+  test('a source without an audience is warned about', (context) => {
+    const { lines } = newSecurity(context, { jwt: [jwt, { name: 'open', secret: SECRET }] })
+    assert.match(lines.join('\n'), /^a JWT source has no audience.*"open"}$/)
+  })
+
+  test('an issuer that throttles is left alone for 30 s, and its known keys stay valid', async (context) => {
+    const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+    const key = { ...publicKey.export({ format: 'jwk' }), kid: 'known', key_ops: ['sign', 'verify'] }
+    const keys = [key, { kty: 'oct', k: Buffer.from(SECRET).toString('base64url') }]
+    let requests = 0
+    const url = await serve(context, () => (requests++ === 0 ? { body: { keys } } : { status: 429, body: '' }))
+    const { kind, pass, lines } = newSecurity(context, { jwt: [{ name: 'tokens', jwks_url: url }] })
+    const withKey = (kid: string): Promise<string> => kind(sign({ sub: 'ann' }, privateKey, { kid }))
+    assert.equal(await kind(sign({ sub: 'ann' })), 'distrusted', 'a published HMAC secret is no key')
+    pass(31_000)
+    assert.equal(await withKey('new'), 'failed')
+    pass(5_000)
+    assert.deepEqual([await withKey('new'), await withKey('known'), requests], ['failed', 'accepted', 2])
+    assert.match(lines.join(), /answered 429: it is throttling/)
   })
 
   test('a client has to go when its token expires, or what it rests on changes', async (context) => {
@@ -191,6 +228,14 @@ suite('a web service', () => {
     assert.equal(questions.length, 4)
   })
 
+  test('may close idle connections, and add unrelated data to its answers', async (context) => {
+    const body = { result: 'allow', sub: 'u-17', subscribed: true, permissions: ['billing'], public_key: 'ab/c' }
+    let requests = 0
+    const url = await serve(context, () => (++requests === 2 ? 'reset' : { body }))
+    const { kind } = newSecurity(context, { http: [{ name: 'service', url }] })
+    assert.deepEqual([await kind('a'), await kind('a'), requests], ['accepted', 'accepted', 3])
+  })
+
   test('that hangs, lies or dies refuses its own clients, in time and with one line a minute', async (context) => {
     let body: unknown = 'x'.repeat(5_000_000)
     const url = await serve(context, () => ({ body }))
@@ -209,6 +254,10 @@ suite('a web service', () => {
       '{',
       '[]',
       'null',
+      '<html>Sign in</html>',
+      { result: 'allow', acl: [{ permission: 'allow', action: 'publish', topic: 'a' }] },
+      { result: 'allow', publish_topics: 'a' },
+      { result: 'allow', subscibe: ['a/#'] },
       { result: 'allowed' },
       { result: 'allow', publish: ['a/#/b'] },
       { result: 'allow', superuser: 'maybe' },
@@ -221,4 +270,15 @@ suite('a web service', () => {
     assert.equal(await ask('ann', 'users'), 'accepted')
     assert.deepEqual(await Promise.all(waiting), ['failed', 'failed', 'failed'])
   })
+})
+
+test('built-in users keep the hashes of mosquitto_passwd and bcrypt', async (context) => {
+  const hashes = [
+    '$7$101$2wFLVoYVEeoBWZSI$B7vH82Pw+RpN24rKnhK/DrBMFGYgjdc2b5SVURQw2AVfoCUFVTN8GivgvyVQYWO2twr6jS22YNcS+JwkWrlG4Q==',
+    '$6$o9uYP8n1vvWfKQp3$JRX7M+TzmJKY+NGkHvC+nzuPg3AAvqBc61ClnKJYxK+rDr4EirhhVLOoCluPHAyz9H4gEbdqEofq7nU8T4mqMg==',
+    '$2y$04$gilrRfNTqOtxLuTPnLS/MOiDy.4LWgIo.YTO.OKeC1vD4XL.Qd2.6',
+  ]
+  const users = hashes.map((hash, index) => ({ user_name: `user-${index}`, password_hash: hash }))
+  const { kind } = newSecurity(context, {}, { users })
+  for (const { user_name: name } of users) assert.deepEqual([await kind('right', name), await kind('wrong', name)], ['accepted', 'refused'])
 })

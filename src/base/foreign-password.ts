@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// Password hashes that other programs wrote, so that users keep their passwords when they move here.
+//
+//   foreign   := bcrypt | argon2 | mosquitto | plugin | django
+//   mosquitto := '$7$' iterations '$' salt '$' key | '$6$' salt '$' digest          salt, key, digest: base64; both of SHA-512
+//   plugin    := 'PBKDF2$' digest '$' iterations '$' salt '$' key                   as mosquitto-go-auth writes it
+//   django    := 'pbkdf2_sha256$' iterations '$' salt '$' key                       the salt is used as text
+import type { ForeignHash, HashDigest, Hashing } from './port/hashing.ts'
+
+export type ForeignPassword =
+  | { readonly kind: ForeignHash; readonly hash: string }
+  /** `key` may be shorter than the digest. */
+  | { readonly kind: 'pbkdf2'; readonly digest: HashDigest; readonly iterations: number; readonly salt: Buffer; readonly key: Buffer }
+  | { readonly kind: 'sha512-salt'; readonly salt: Buffer; readonly key: Buffer }
+
+/** Bounds on the cost of a check: whoever writes a hash must not be able to stall logins. */
+const BCRYPT_COST_MAX = 16
+const ARGON2_KIB_MAX = 262_144
+const ARGON2_PASSES_MAX = 32
+const ITERATIONS_MAX = 10_000_000
+const KEY_BYTES_MIN = 16
+
+const BCRYPT = /^\$2[abxy]\$(\d\d)\$[./A-Za-z0-9]{53}$/
+const ARGON2 = /^\$argon2(?:id|i|d)\$v=19\$m=(\d{1,7}),t=(\d{1,3}),p=\d{1,2}\$[A-Za-z0-9+/]+\$[A-Za-z0-9+/]+$/
+const MOSQUITTO = /^\$7\$(\d{1,8})\$([^$]+)\$([^$]+)$/
+/** The padding tells it from the SHA-512 hashes of crypt(3), which begin alike. */
+const MOSQUITTO_1 = /^\$6\$([^$]+)\$([A-Za-z0-9+/]{86})==\s*$/
+const PLUGIN = /^PBKDF2\$sha(256|512)\$(\d{1,8})\$([^$]+)\$([^$]+)$/
+const DJANGO = /^pbkdf2_sha256\$(\d{1,8})\$([^$]+)\$([^$]+)$/
+
+/** Undefined when the text has none of the forms, or would cost too much to check. */
+export function parseForeignPassword(hash: string): ForeignPassword | undefined {
+  const bcrypt = BCRYPT.exec(hash)
+  if (bcrypt !== null) return Number(bcrypt[1]) <= BCRYPT_COST_MAX ? { kind: 'bcrypt', hash } : undefined
+  const argon2 = ARGON2.exec(hash)
+  if (argon2 !== null)
+    return Number(argon2[1]) <= ARGON2_KIB_MAX && Number(argon2[2]) <= ARGON2_PASSES_MAX ? { kind: 'argon2', hash } : undefined
+  const mosquitto = MOSQUITTO.exec(hash)
+  if (mosquitto !== null) return pbkdf2Password('sha512', Number(mosquitto[1]), fromBase64(mosquitto[2]), fromBase64(mosquitto[3]))
+  const salted = MOSQUITTO_1.exec(hash)
+  if (salted !== null) return { kind: 'sha512-salt', salt: fromBase64(salted[1]), key: fromBase64(salted[2]) }
+  const plugin = PLUGIN.exec(hash)
+  if (plugin !== null)
+    return pbkdf2Password(plugin[1] === '256' ? 'sha256' : 'sha512', Number(plugin[2]), fromBase64(plugin[3]), fromBase64(plugin[4]))
+  const django = DJANGO.exec(hash)
+  return django === null ? undefined : pbkdf2Password('sha256', Number(django[1]), Buffer.from(django[2] ?? ''), fromBase64(django[3]))
+}
+
+/** Undefined when the key is too short to be one, or would cost too much to check. */
+export const pbkdf2Password = (digest: HashDigest, iterations: number, salt: Buffer, key: Buffer): ForeignPassword | undefined =>
+  key.length < KEY_BYTES_MIN || iterations < 1 || iterations > ITERATIONS_MAX
+    ? undefined
+    : { kind: 'pbkdf2', digest, iterations, salt, key }
+
+/** Rejects with quotaExceeded. */
+export async function verifyForeignPassword(hashing: Hashing, password: Buffer, stored: ForeignPassword): Promise<boolean> {
+  switch (stored.kind) {
+    case 'bcrypt':
+    case 'argon2':
+      return await hashing.matches(stored.kind, password, stored.hash)
+    case 'pbkdf2': {
+      const derived = await hashing.pbkdf2(password, stored.salt, stored.iterations, stored.digest)
+      return hashing.isEqual(derived.subarray(0, stored.key.length), stored.key)
+    }
+    case 'sha512-salt':
+      return hashing.isEqual(hashing.hash('sha512', Buffer.concat([password, stored.salt])), stored.key)
+  }
+}
+
+const fromBase64 = (text = ''): Buffer => Buffer.from(text, 'base64')
