@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the operator's commands need of the outside: the terminal, the file of logins, and a node's own configuration.
-import { hasReference } from '#base/secret/reference'
+
 import { onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { hasReference } from '#base/secret/reference'
 import type { ConfiguredNode, Shell } from '#cli'
 import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
 import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendHttp } from '#runtime'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Looks into the [[connector]] tables of a configuration. What they may hold follows from their types, which only the connectors know.
-import { type LoadedConfig } from '#base/config/load'
-import { sourceInTable } from '#base/config/setting'
+import type { LoadedConfig } from '#base/config/load'
 import { formatSource } from '#base/config/problem'
 import { rowPath } from '#base/config/schema'
+import { sourceInTable } from '#base/config/setting'
 import { checkTable } from '#connector'
 
 /** All that is wrong, a line for each mistake. */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A configuration on its way between two threads: in pieces, so that taking a long one over is no long work at once.
 import type { LoadedConfig } from '#base/config/load'
-import type { Setting } from '#base/config/setting'
 import { isSame } from '#base/config/reload'
 import { buildConfig } from '#base/config/schema'
+import type { Setting } from '#base/config/setting'
 import type { ConfigReading } from './configuration.ts'
 
 /** Tables of a list in one piece. */

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the configuration from where the command line says it is. At the start, and again at each reload.
-import type { SecretSources } from '#base/config/resolve-secrets'
+
 import { parse, TomlError } from 'smol-toml'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
+import type { SecretSources } from '#base/config/resolve-secrets'
 import { decodeText } from '#base/config/text/encoding'
 import { findInvisible } from '#base/config/text/stray-character'
 import { explainFault } from '#base/config/text/toml-fault'

@@ -29,7 +29,9 @@ export async function readPlace({ environment = {}, files }: ArchivePorts, dataP
 
 /** Servers and their clients quote what they were given. */
 export function withoutSecrets(message: string, { url, accessKey, secretKey, sessionToken, password }: Place): string {
-  return redactor([accessKey, secretKey, sessionToken, password, ...secretsOfUrl(url)])(message)
+  // Beside the key `password`, a lone name in the URL is a user name and not a token.
+  const address = password === undefined ? url : url?.replace(/\/\/[^:/@]*@/, '//')
+  return redactor([accessKey, secretKey, sessionToken, password, ...secretsOfUrl(address)])(message)
 }
 
 /** Where an archive is, for people. */

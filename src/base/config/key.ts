@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The kinds of configuration keys: what each accepts, and how its values are written.
-import { MASK } from '../secret/mask.ts'
+
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
+import { MASK } from '../secret/mask.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
 import { listed, plain, spelling } from './text/plain.ts'
 import { formatSize, parseSize } from './text/size.ts'

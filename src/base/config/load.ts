@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the configuration from its layers: defaults, file, what was set at run time, environment, command line. The later layer wins; mistakes of every layer are told, all at once.
-import { hasReference, referencesIn } from '../secret/reference.ts'
-import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
-import { type Setting, sourceInTable } from './setting.ts'
+
 import { onlyServesClients } from '../broker-node.ts'
+import { hasReference, referencesIn } from '../secret/reference.ts'
 import { SOURCE_LISTS } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
@@ -11,8 +10,10 @@ import { readJoinToken } from './join-token.ts'
 import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
 import { type ConfigProblem, formatSource, type Source, showShape, showValue } from './problem.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
+import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
 import type { RuntimeValues } from './runtime-keys.ts'
 import { buildConfig, type Config, type KeyPlace, keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from './schema.ts'
+import { type Setting, sourceInTable } from './setting.ts'
 import { nearest } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
 import { spelling, unquoted } from './text/plain.ts'

@@ -1,7 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the references in secret keys once all layers are read: only then is `data_path` known, and overridden values need no secrets.
 import { messageOf } from '../error.ts'
-import { type Environment, fillSecrets, hasReference, referencesIn, type SecretReference, secretOfFile, secretOfVariable, secretPath } from '../secret/reference.ts'
+import {
+  type Environment,
+  fillSecrets,
+  hasReference,
+  referencesIn,
+  type SecretReference,
+  secretOfFile,
+  secretOfVariable,
+  secretPath,
+} from '../secret/reference.ts'
 import type { Kind } from './key.ts'
 import type { ConfigProblem, Source } from './problem.ts'
 import type { Row } from './read-tables.ts'
@@ -29,7 +38,8 @@ export function resolveSecrets(settings: Map<string, Setting>, sources: SecretSo
   const resolve = (path: string, kind: Kind<unknown>, text: string, source: Source): string => {
     const outcome = resolveText(kind, text, sources, dataPath)
     if (typeof outcome === 'string') return outcome
-    if (sources.requiredSecrets?.includes(path) !== false) problems.push({ ...outcome, path, value: kind.format(text), nearest: undefined, source })
+    if (sources.requiredSecrets?.includes(path) !== false)
+      problems.push({ ...outcome, path, value: kind.format(text), nearest: undefined, source })
     return text
   }
   for (const { path, key } of keysOf(SCHEMA)) {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a connector is told: a table of keys as the configuration file, the API and the cluster have it, and what follows from it.
-import type { Redact } from '#base/secret/redaction'
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { compileExpression } from '#search'
 import { DURATION } from '../sink/setting.ts'
@@ -123,7 +124,10 @@ function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output
   }
 }
 
-async function commonOf(name: string, { filter, where, set }: z.output<typeof COMMON_SCHEMA>): Promise<Omit<CommonDefinition, 'settings' | 'redact'>> {
+async function commonOf(
+  name: string,
+  { filter, where, set }: z.output<typeof COMMON_SCHEMA>,
+): Promise<Omit<CommonDefinition, 'settings' | 'redact'>> {
   const expression = where === undefined ? undefined : await compileExpression(where)
   return {
     name,

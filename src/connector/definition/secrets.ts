@@ -6,7 +6,16 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
 import { isUrl, MASK, maskEmbeddedPasswords, maskSecret, maskUrl } from '#base/secret/mask'
 import { type Redact, redactor, secretsOfUrl } from '#base/secret/redaction'
-import { type Environment, fillSecrets, hasMistypedReference, REFERENCE_EXPECTED, readSecrets, referencesIn, SECRETS_DIRECTORY, type SecretValues } from '#base/secret/reference'
+import {
+  type Environment,
+  fillSecrets,
+  hasMistypedReference,
+  REFERENCE_EXPECTED,
+  readSecrets,
+  referencesIn,
+  SECRETS_DIRECTORY,
+  type SecretValues,
+} from '#base/secret/reference'
 
 const VARIABLE_PREFIX = 'CONNECTOR_'
 const FILE_BYTES_MAX = 1024 * 1024
@@ -26,7 +35,11 @@ export async function resolveSecrets(value: unknown, places: SecretPlaces): Prom
 }
 
 /** A definition with its references resolved, and the redactor for its literal and resolved secrets. Rejects with configInvalid. */
-export async function resolveTable(table: Table, secretKeys: readonly string[], places: SecretPlaces): Promise<{ readonly resolved: Table; readonly redact: Redact }> {
+export async function resolveTable(
+  table: Table,
+  secretKeys: readonly string[],
+  places: SecretPlaces,
+): Promise<{ readonly resolved: Table; readonly redact: Redact }> {
   for (const key of ['url', ...secretKeys]) {
     const isTemplate = key === 'url' || isTable(table[key])
     const texts = stringsIn(table[key]).map((text) => (isTemplate ? text.replace(PLACEHOLDER, '') : text))
@@ -34,7 +47,9 @@ export async function resolveTable(table: Table, secretKeys: readonly string[], 
   }
   const values = await secretsIn(table, places)
   const resolved = filled(table, values) as Table
-  const inUrls = stringsIn(resolved).filter((text) => isUrl(text) || text === resolved['url']).flatMap(secretsOfUrl)
+  const inUrls = stringsIn(resolved)
+    .filter((text) => isUrl(text) || text === resolved['url'])
+    .flatMap(secretsOfUrl)
   return { resolved, redact: redactor([...values.values(), ...secretKeys.flatMap((key) => stringsIn(resolved[key])), ...inUrls]) }
 }
 
@@ -76,7 +91,9 @@ async function readFile(disk: SecretPlaces['disk'], path: string): Promise<Buffe
 
 /** A definition as it may be shown: literal values of `secretKeys` and credentials in URLs are masked. */
 export const withoutSecrets = (table: Table, secretKeys: readonly string[]): Table =>
-  mapMembers(table, (value, key) => mapStrings(value, secretKeys.includes(key) ? maskSecret : key === 'url' ? maskUrl : maskEmbeddedPasswords))
+  mapMembers(table, (value, key) =>
+    mapStrings(value, secretKeys.includes(key) ? maskSecret : key === 'url' ? maskUrl : maskEmbeddedPasswords),
+  )
 
 /**
  * A definition that was read, edited and sent back: masked values that are unchanged get their secrets again. Throws configInvalid when a
@@ -84,11 +101,14 @@ export const withoutSecrets = (table: Table, secretKeys: readonly string[]): Tab
  */
 export function keepSecrets(table: Table, before: Table, secretKeys: readonly string[]): Table {
   const restore = (value: unknown, shown: unknown, stored: unknown): unknown => {
-    if (isTable(value) && isTable(shown) && isTable(stored)) return mapMembers(value, (member, key) => restore(member, shown[key], stored[key]))
+    if (isTable(value) && isTable(shown) && isTable(stored))
+      return mapMembers(value, (member, key) => restore(member, shown[key], stored[key]))
     return JSON.stringify(value) === JSON.stringify(shown) ? stored : value
   }
   const restored = restore(table, withoutSecrets(before, secretKeys), before) as Table
-  const masked = ['url', ...secretKeys].find((key) => stringsIn(restored[key]).some((text) => (key === 'url' ? text.includes(MASK) : text === MASK)))
+  const masked = ['url', ...secretKeys].find((key) =>
+    stringsIn(restored[key]).some((text) => (key === 'url' ? text.includes(MASK) : text === MASK)),
+  )
   if (masked !== undefined) throw invalid(`${masked}: "${MASK}" stands for a hidden secret; enter the secret again, or a reference to it`)
   return restored
 }

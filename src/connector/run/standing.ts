@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a connector is doing, as the other system has answered last.
-import type { Redact } from '#base/secret/redaction'
+
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import type { Redact } from '#base/secret/redaction'
 
 /** 'starting': nothing is known of the other system yet. */
 export type Trouble = 'starting' | 'retrying' | 'blocked'

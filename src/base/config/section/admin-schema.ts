@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [admin]: who may use the admin API. Its address is http_host and http_port.
-import { secret } from '../secret-key.ts'
+
 import { boolean, choice, duration, section } from '../key.ts'
+import { secret } from '../secret-key.ts'
 
 const REGISTRY_OPENINGS = ['none', 'read', 'register'] as const
 export type RegistryOpening = (typeof REGISTRY_OPENINGS)[number]

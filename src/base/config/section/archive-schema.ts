@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Archives, and the keys of [[topic]] that send topics there.
-import { secret } from '../secret-key.ts'
+
 import { type Column, choice, duration, optional, size, tables, text } from '../key.ts'
+import { secret } from '../secret-key.ts'
 import { DIRECTORY, FILE } from '../text/place.ts'
 import { spelling } from '../text/plain.ts'
 
@@ -59,7 +60,9 @@ export const ARCHIVE_DEFAULTS = Object.freeze({
 
 /** Resolved when the archive is first used: a missing secret must not keep the node from starting. */
 const credential = (example: string, meaning: string, { isPublicUrl = false } = {}): Column<string, 'optional'> =>
-  optional(secret({ example, pattern: /^[^\p{Cc}…]{1,8192}$/u, expected: '1 to 8192 characters', isPublicUrl, isDeferred: true, text: meaning }))
+  optional(
+    secret({ example, pattern: /^[^\p{Cc}…]{1,8192}$/u, expected: '1 to 8192 characters', isPublicUrl, isDeferred: true, text: meaning }),
+  )
 
 export const ARCHIVES = tables(
   'Archives: places outside of the cluster that keep the older messages of the topics that name them. All nodes with the role engine need the same tables. Each type takes some of the keys: docs/archive-types.md.',

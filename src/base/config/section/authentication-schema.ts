@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [authentication]: who is asked, beside [[security.users]], whether a client is who it says to be.
-import { secret } from '../secret-key.ts'
+
 import { choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
+import { secret } from '../secret-key.ts'
 import { FILE } from '../text/place.ts'
 
 /** [[security.users]] and the users that the cluster keeps, in an order of sources. */
@@ -18,7 +19,20 @@ const WEB = { pattern: /^https?:\/\/[^\s/?#@]+([/?][^\s#]*)?$/, expected: 'an ad
 /** What is taken for the optional keys of a source that are left out. */
 export const SOURCE_DEFAULTS = Object.freeze({ timeoutMs: 5_000, connections: 4, cacheMs: 0, leewayMs: 30_000 })
 
-export const JWT_ALGORITHMS: readonly string[] = ['HS256', 'HS384', 'HS512', 'RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512']
+export const JWT_ALGORITHMS: readonly string[] = [
+  'HS256',
+  'HS384',
+  'HS512',
+  'RS256',
+  'RS384',
+  'RS512',
+  'PS256',
+  'PS384',
+  'PS512',
+  'ES256',
+  'ES384',
+  'ES512',
+]
 const PLACEHOLDER = /%[uca]/
 const QUOTED_PLACEHOLDER = /^[^']*('[^']*'[^']*)*'[^']*%[uca]/
 
@@ -81,7 +95,7 @@ const JWT = tables(
     jwksUrl: optional(
       secret({
         example: 'https://login.example/keys',
-isPublicUrl: true,
+        isPublicUrl: true,
         ...WEB,
         text: 'Where the issuer publishes its keys (RFC 7517). Asked again every 5 minutes, and for a key that is not known at most every 30 seconds.',
       }),
@@ -120,7 +134,7 @@ const HTTP = tables(
     name: name('service'),
     url: secret({
       example: 'https://users.example/mqtt',
-isPublicUrl: true,
+      isPublicUrl: true,
       pattern: /^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/,
       expected: 'an address that begins with http:// or https://, without "?"; secrets belong into authorization',
       text: 'Its address.',
@@ -188,7 +202,7 @@ const LDAP = tables(
     name: name('directory'),
     url: secret({
       example: 'ldaps://ldap.example',
-isPublicUrl: true,
+      isPublicUrl: true,
       pattern: /^ldaps?:\/\/[^\s/?#@]+\/?$/,
       expected: 'ldap://HOST:PORT, or ldaps:// for TLS',
       text: 'Where it is. Without TLS, passwords can be read on the way.',

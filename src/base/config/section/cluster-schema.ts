@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys by which nodes find, trust and watch each other.
-import { secret } from '../secret-key.ts'
+
 import { readJoinToken } from '../join-token.ts'
 import { boolean, duration, integer, nodeAddresses, section, text } from '../key.ts'
+import { secret } from '../secret-key.ts'
 import { FILE_OR_NONE, HOST } from '../text/place.ts'
 
 /** What a secret looks like, in words. */

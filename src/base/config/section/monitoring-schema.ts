@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keys about who is told how a node is: alarms and traces.
-import { secret } from '../secret-key.ts'
+
 import { integer, section } from '../key.ts'
+import { secret } from '../secret-key.ts'
 
 const URL_PATTERN = /^$|^https?:\/\/[^\s/?#]+\S*$/
 const URL_EXPECTED = 'a URL that begins with http:// or https://, or nothing'
@@ -20,7 +21,7 @@ export const ALARM = section('Alarms of the node: memory, disk, open files, even
 /** Section [tracing]. */
 export const TRACING = section('Traces of single messages, from their arrival to their subscribers, for OpenTelemetry.', {
   endpoint: secret({
-isPublicUrl: true,
+    isPublicUrl: true,
     default: '',
     pattern: URL_PATTERN,
     expected: URL_EXPECTED,

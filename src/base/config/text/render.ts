@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The configuration as TOML: the reference file with all defaults, and the settings that are in effect.
 import { type Column, type Key, type Kind, type OtherKeys, type Presence, type Section, shownValue, type Tables } from '../key.ts'
-import { type Settings } from '../load.ts'
-import { cellKey, type Setting, sourceInTable } from '../setting.ts'
+import type { Settings } from '../load.ts'
 import { formatSource, type Source } from '../problem.ts'
 import type { Row } from '../read-tables.ts'
 import { isRuntimeKey } from '../runtime-keys.ts'
 import { keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from '../schema.ts'
+import { cellKey, type Setting, sourceInTable } from '../setting.ts'
 
 const PREAMBLE = `# Configuration of RobustMQ, in UTF-8. Every key has a default, which is shown as a comment, so a node starts on an empty file.
 # To set a key, take the "# " in front of it away. A key that is not set has the default of the version that runs.
@@ -100,7 +100,9 @@ function cellsOf(list: Setting, { columns }: Tables): readonly (readonly Cell[])
     places
       .filter(({ name }) => row[name] !== undefined)
       .flatMap(({ name, key, column }) =>
-        column.takesOthers === true ? othersOf(row[name] as OtherKeys) : [[key, column, list.writtenCells?.[cellKey(index, name)] ?? row[name]] as const],
+        column.takesOthers === true
+          ? othersOf(row[name] as OtherKeys)
+          : [[key, column, list.writtenCells?.[cellKey(index, name)] ?? row[name]] as const],
       )
       .map(([key, column, value]) => ({ name: key, value: column.format(value), source: sourceInTable(list, index, key) })),
   )
