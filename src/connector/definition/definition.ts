@@ -2,7 +2,7 @@
 // What a connector is told: a table of keys as the configuration file, the API and the cluster have it, and what follows from it.
 
 import { z } from 'zod'
-import { PlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
@@ -105,7 +105,10 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   if (!success) throw new PlatformError(ERROR_CODES.configInvalid, redact(mistakesIn(error, schema, resolved).map(mistakeText).join('; ')))
   const own = (source ?? sink)?.schema.shape ?? {}
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const common = { ...(await commonOf(name, data as z.output<typeof COMMON_SCHEMA>)), settings, redact }
+  const compiled = await commonOf(name, data as z.output<typeof COMMON_SCHEMA>).catch((cause: unknown) => {
+    throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
+  })
+  const common = { ...compiled, settings, redact }
   return source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
 }
 

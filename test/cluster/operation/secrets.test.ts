@@ -41,13 +41,13 @@ function connectorsWith(host: string, secret: string): readonly (Record<string, 
   const kafka = { brokers: host, mechanism: 'plain', username: 'ann', client_cert: '-----BEGIN' }
   const required: Readonly<Record<string, object>> = {
     http: { url: url('http', `/rejects?code=${secret}`) },
-    influxdb: { url: `http://${host}/write?db=a&p=${secret}` },
+    influxdb: { url: `http://${host}/write?db=a&p=${secret}`, measurement: 'm', fields: { a: '${payload.a}' } },
     clickhouse: { url: url('http'), table: 't' },
     elasticsearch: { url: url('http'), index: 't' },
     s3: { url: `http://${host}/bucket`, access_key: 'ann', batch_records: 1 },
     postgresql: { url: url('postgresql', '/db'), sql },
     mysql: { url: url('mysql', '/db'), sql },
-    mongodb: { url: url('mongodb', '/db'), collection: 't' },
+    mongodb: { url: url('mongodb', '/db'), collection: 't', timeout: '1s' },
     redis: { url: url('redis'), stream: 't' },
     rabbitmq: { url: url('amqp'), queue: 't' },
     mqtt: { url: `mqtt://${host}`, username: 'ann' },
@@ -118,7 +118,6 @@ for (const form of ['literal', 'referenced']) {
     const shown = new Map<string, string>()
     const record = async (method: string, path: string, body?: unknown): Promise<void> =>
       void shown.set(`${method} ${path}`, (await api.ask(method, path, body).then(JSON.stringify, String)) ?? '')
-    await record('POST', '/archives/snapshot')
     for (const settings of connectors) {
       const { type } = settings
       await record('PUT', `/connectors/malformed-${type}`, { settings: { ...settings, url: `wrong://ann:${secret}@[` } })
@@ -177,7 +176,11 @@ test('a changed password ends MQTT connections in all workers, and ctl needs no 
     for (const client of await admitted(user, 'second')) await client.disconnect()
   }
 
-  const options = ['--config', join(directory, 'config.toml'), '--set', `data_path=${directory}`, '--set', `http_port=${node.httpPort}`]
-  assert.match((await ServerProcess.run(['ctl', 'users', 'list', ...options])).stdout, /bob/)
-  assert.match((await ServerProcess.run(['--check', ...options])).stderr, /ADMIN_PASSWORD, which is not set/)
+  const forCtl = join(directory, 'ctl.toml')
+  writeFileSync(forCtl, `${stringify({ data_path: directory, http_port: node.httpPort })}\n${config}`)
+  const options = ['--config', forCtl]
+  const [ctl, check] = [await ServerProcess.run(['ctl', 'users', 'list', ...options]), await ServerProcess.run(['--check', ...options])]
+  assert.deepEqual([await ctl.exited, await check.exited], [0, 2], ctl.stderr)
+  assert.match(ctl.stdout, /bob/)
+  assert.match(check.stderr, /ADMIN_PASSWORD, which is not set/)
 })

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Users in databases and directories of others, asked as a node asks them.
+
 import assert from 'node:assert/strict'
 import { createHash, pbkdf2Sync } from 'node:crypto'
 import { once } from 'node:events'
 import { suite, test } from 'node:test'
+import { createServer as createTlsServer } from 'node:tls'
 import { hash as hashByArgon2 } from '@node-rs/argon2'
 import { hash as hashByBcrypt } from '@node-rs/bcrypt'
 import { createConnection } from 'mysql2/promise'
@@ -11,6 +13,7 @@ import pg from 'pg'
 import { createClient } from 'redis'
 import { type Json, newSecurity } from '../../unit/broker/security/source-ground.ts'
 import { eventually } from '../eventually.ts'
+import { freePort } from '../free-ports.ts'
 import { PASSWORD, startLdap, startMariadb, startPostgresql, startRedis } from './user-servers.ts'
 
 const digest = (text: string, encoding: 'hex' | 'base64' = 'hex'): string => createHash('sha256').update(text).digest(encoding)
@@ -149,4 +152,21 @@ suite('databases', () => {
     assert.equal(await wrong.kind('right'), 'failed')
     assert.equal(wrong.lines.join('\n').includes('lost'), false)
   })
+})
+
+test('Redis and LDAP name their server in the TLS handshake', async (context) => {
+  const names: string[] = []
+  const server = createTlsServer({
+    SNICallback: (name, done) => {
+      names.push(name)
+      done(new Error('no certificate'))
+    },
+  })
+  const port = await freePort()
+  await new Promise<void>((resolve) => server.listen(port, 'localhost', resolve))
+  context.after(() => server.close())
+  const redis = [{ name: 'redis', url: `rediss://localhost:${port}`, key: '%u' }]
+  const ldap = [{ name: 'ldap', url: `ldaps://localhost:${port}`, base: 'dc=example' }]
+  for (const sources of [{ redis }, { ldap }]) assert.equal(await newSecurity(context, sources).kind('right'), 'failed')
+  assert.deepEqual(names, ['localhost', 'localhost'])
 })
