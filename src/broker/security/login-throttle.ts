@@ -66,7 +66,7 @@ export class LoginThrottle {
    * Resolves when it is the attempt's turn, or when it is to have none. After 'go', `end` must be called. `lane`: who is asked about the attempt. Those
    * in one lane do not wait for who hangs in another, but wrong passwords count for all.
    */
-  async begin(address: string, userName: string, lane = ''): Promise<AttemptTurn> {
+  async begin(address: string, userName: string, lane = '', waitingMax = this.#settings.waitingMax): Promise<AttemptTurn> {
     const key = keyOf(address, userName)
     if (this.#isBlocked(key)) return 'blocked'
     const place = `${lane} ${key}`
@@ -80,7 +80,7 @@ export class LoginThrottle {
       return 'go'
     }
     const count = this.#waiting.get(lane) ?? 0
-    if (count >= this.#settings.waitingMax) return 'busy'
+    if (count >= waitingMax) return 'busy'
     this.#waiting.set(lane, count + 1)
     const { waiting } = line
     return new Promise((resolve) => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Users and rules in force: who is let in, and what becomes of those inside when users or rules change.
+
 import { orderOf } from '#base/config/authentication'
 import { ADMISSION_OF_NODE, admissionOf, type ListenerAdmission } from '#base/config/listener'
 import { isSame } from '#base/config/reload'
@@ -28,6 +29,7 @@ import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './log
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { beginScram } from './scram/scram-exchange.ts'
 import { SourceSet } from './source/source-set.ts'
+import { looksLikeToken, TOKEN_QUEUE_MAX } from './source/token.ts'
 import { type Account, type OutsideAccount, UserTable } from './user-table.ts'
 
 export type SecuritySettings = Config['security'] & {
@@ -191,8 +193,10 @@ export class Security {
     const credentials = { ...given, userName: userNameOf(given.userName) }
     const { userName, address } = credentials
     const order = this.#orderOf(admission)
-    const lane = order.join(' ')
-    const turn = await this.#throttle.begin(address, userName, lane)
+    const isToken = looksLikeToken(given.password) && this.takesTokens(admission)
+    const lane = `${isToken ? 'token:' : ''}${order.join(' ')}`
+    const waitingMax = Math.max(this.#settings.passwordQueueMax, isToken ? TOKEN_QUEUE_MAX : 0)
+    const turn = await this.#throttle.begin(address, userName, lane, waitingMax)
     if (turn !== 'go') return this.#count({ kind: turn === 'busy' ? 'busy' : 'throttled' })
     let outcome: AttemptOutcome = 'undecided'
     try {

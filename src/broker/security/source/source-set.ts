@@ -12,6 +12,7 @@ import { DirectorySource } from './directory-source.ts'
 import { type Patience, PatientSource } from './patient-source.ts'
 import { RecordSource } from './record-source.ts'
 import type { HashForm } from './stored-hash.ts'
+import { TOKEN_QUEUE_MAX } from './token.ts'
 import { FileKey, PublishedKeys, SecretKey, type TokenKeys } from './token-keys.ts'
 import { type AccountMaker, TokenSource } from './token-source.ts'
 import type { UserSource } from './user-source.ts'
@@ -33,6 +34,8 @@ interface OpenSource {
 
 const ANSWER_BYTES_MAX = 64 * 1024
 const KEY_SET_BYTES_MAX = 256 * 1024
+/** Signatures are verified in the thread pool, where disk writes must not queue behind many of them. */
+const TOKENS_AT_ONCE = 64
 const SECRET_BYTES = 32
 
 export class SourceSet {
@@ -104,7 +107,10 @@ export class SourceSet {
       case 'jwt': {
         const row = rowOf('jwt')
         // Tokens cost no question, unless the keys are missing: then all wait for the same one.
-        return { source: this.#tokens(row, accept), patience: { ...this.#patienceOf(row), askingMax: this.#waitingMax } }
+        return {
+          source: this.#tokens(row, accept),
+          patience: { ...this.#patienceOf(row), askingMax: TOKENS_AT_ONCE, waitingMax: Math.max(this.#waitingMax, TOKEN_QUEUE_MAX) },
+        }
       }
       case 'http': {
         const row = rowOf('http')

@@ -16,6 +16,13 @@ export interface Token {
 
 const TOKEN_BYTES_MAX = 16 * 1024
 
+/** Tokens that may wait for their verification. It costs far less than a password hash, so a reconnecting fleet need not be told to come back. */
+export const TOKEN_QUEUE_MAX = 10_000
+
+/** A cheap guess: the header of a token begins with '{"' and a letter. */
+export const looksLikeToken = (password: Buffer): boolean =>
+  password.length <= TOKEN_BYTES_MAX && password.toString('latin1', 0, 3) === 'eyJ'
+
 export class TokenReader {
   #jose: Promise<typeof import('jose')> | undefined
 

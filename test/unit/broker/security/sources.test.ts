@@ -125,6 +125,13 @@ suite('tokens', () => {
     for (const claim of [{}, { publish: ['a'], version: 2 }, { ...both, pub: ['a'] }]) assert.equal(await kind(token(claim)), 'accepted')
   })
 
+  test('a burst of tokens is not limited by the queue for passwords', async (context) => {
+    const { kind } = newSecurity(context, { jwt: [jwt] }, { password_queue_max: 2 })
+    const token = sign({ sub: 'ann', aud: 'robustmq' })
+    const names = Array.from({ length: 200 }, (_, index) => (index % 2 === 0 ? 'any' : `device-${index}`))
+    assert.deepEqual(new Set(await Promise.all(names.map((name) => kind(token, name)))), new Set(['accepted']))
+  })
+
   test('a source without an audience is warned about', (context) => {
     const { lines } = newSecurity(context, { jwt: [jwt, { name: 'open', secret: SECRET }] })
     assert.match(lines.join('\n'), /^a JWT source has no audience.*"open"}$/)
