@@ -1,197 +1,103 @@
 // SPDX-License-Identifier: Apache-2.0
-// Regular expressions whose time is bounded by the length of the text times the length of the pattern, whatever both are: clients choose the
-// text, and the expressions of JavaScript can take forever on a line of it. Every state of the machine is entered once for each place.
+// Regular expressions for untrusted patterns and input, on re2js: matching takes O(pattern size × input length), where JavaScript's can take exponential time.
 //
-//   pattern  := sequence ('|' sequence)*
-//   sequence := (atom repetition?)*
-//   atom     := '(' '?:'? pattern ')' | '[' '^'? range+ ']' | '.' | '^' | '$' | '\' (d | D | w | W | s | S | punctuation) | character
-//   repetition := ('*' | '+' | '?' | '{' min (',' max?)? '}') '?'?
-//
-// No look-around, no references to groups: those cannot be bounded. What is repeated must not be able to match nothing. Among several matches the
-// one of Perl and JavaScript is taken; a group in a repetition holds what its last round matched.
-import { must } from '../assert.ts'
-import { parseRegex, type RegexNode } from './regex-parser.ts'
+// The syntax is the common subset of JavaScript and RE2, with JavaScript's meaning. It has no flags, look-around, back-references, named groups, \b or \p.
+import { RE2JS, RE2JSException } from 're2js'
 
-type Instruction =
-  | { readonly op: 'character'; readonly accepts: (code: number) => boolean }
-  /** Goes on at `first`, and at `second` when that fails. */
-  | { readonly op: 'split'; first: number; second: number }
-  | { readonly op: 'save'; readonly slot: number }
-  | { readonly op: 'start' }
-  | { readonly op: 'end' }
-  | { readonly op: 'match' }
-
-/** What is to be tried when everything after it has failed: a state at a place, or what a slot held before. */
-interface Alternative {
-  readonly state: number
-  readonly at: number
-  readonly slot: number
-}
-
-/** Repetitions with counts are written out, so that this bounds them too. */
-const INSTRUCTIONS_MAX = 1000
-const NOT_SET = -1
-const NO_SLOT = -1
-
-/** What a text matched: the whole first, then each group; undefined for a group that took no part. */
+/** The whole match, then each capture group; undefined for a group that did not participate. */
 export type RegexMatch = readonly (string | undefined)[]
 
+const PATTERN_LENGTH_MAX = 4096
+/** Counted repetitions are expanded, so this bounds them too. */
+const INSTRUCTIONS_MAX = 1024
+const GROUP_DEPTH_MAX = 51
+
+/** Explains to users why `compile` may have refused a pattern. */
+export const REGEX_RULE = `a pattern has at most ${PATTERN_LENGTH_MAX} characters and ${INSTRUCTIONS_MAX} elements with its repetitions expanded, and no flags, look-around, back-references, named groups, \\b or \\p`
+
+const ESCAPE = String.raw`\\(?:[dDwWsStnrfv]|x[\da-fA-F]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4}|[^\da-zA-Z])`
+const TOKEN = new RegExp(
+  String.raw`${ESCAPE}|\[(?!\^?\])(?:${ESCAPE}|[^\\[\]])+\]|\((?:\?:|(?!\?))|\{(\d{1,5})(,\d{0,5})?\}|[^\\[\]{}(]`,
+  'guy',
+)
+
+// RE2's `.` and `\s` know only ASCII line ends and spaces. The lists end with a range, so that a hyphen after them stays a literal.
+const DOT = '[^\n\r\u2028\u2029]'
+const CLASS_MEMBERS: Readonly<Record<string, string>> = {
+  '\\s': ' \xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000\ufeff\t-\r',
+  '\\S': '\0-\x08\x0e-\x1f!-\x9f\xa1-\u167f\u1681-\u1fff\u200b-\u2027\u202a-\u202e\u2030-\u205e\u2060-\u2fff\u3001-\ufefe\uff00-\u{10ffff}',
+}
+
 export class LinearRegex {
-  readonly #program: readonly Instruction[]
-  /** Groups that are kept, `()`. */
+  readonly #regex: RE2JS
   readonly groupCount: number
+  /** Instructions of the compiled program. Compile time and memory are proportional to it. */
+  readonly size: number
 
-  private constructor(program: readonly Instruction[], groupCount: number) {
-    this.#program = program
-    this.groupCount = groupCount
+  private constructor(regex: RE2JS) {
+    this.#regex = regex
+    this.groupCount = regex.groupCount() - 1
+    this.size = regex.programSize()
   }
 
-  /** Undefined when the pattern is none of this grammar, or too large. */
+  /** Undefined if the pattern is invalid or breaks REGEX_RULE. */
   static compile(pattern: string): LinearRegex | undefined {
-    const parsed = parseRegex(pattern)
-    if (parsed === undefined) return undefined
-    const program: Instruction[] = []
-    const whole: RegexNode = { kind: 'group', index: 0, body: parsed.node }
-    if (!emit(program, whole)) return undefined
-    program.push({ op: 'match' })
-    return new LinearRegex(program, parsed.groupCount)
+    if (pattern.length > PATTERN_LENGTH_MAX) return undefined
+    const tokens = [...pattern.matchAll(TOKEN)]
+    if (tokens.reduce((length, [token]) => length + token.length, 0) < pattern.length || !fitsLimits(tokens)) return undefined
+    try {
+      // The outer group turns off re2js's one-pass analysis of anchored patterns, which takes cubic time.
+      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`))
+    } catch (error) {
+      if (error instanceof RE2JSException) return undefined
+      throw error
+    }
   }
 
-  /** Steps that a match can take for each character. */
-  get size(): number {
-    return this.#program.length
+  /** Upper bound on the work of `test` for input of this length, in steps of about 20 ns. */
+  cost(length: number): number {
+    return this.size * (length + 1)
   }
 
-  /** The first match in the text. */
+  test(text: string): boolean {
+    // Not RE2JS.test: its DFA cache grows to 8 MiB per pattern.
+    return this.#regex.matcher(text).find()
+  }
+
+  /** The leftmost match. Tracking the groups makes it slower than `test`. */
   match(text: string): RegexMatch | undefined {
-    const visited = new Uint8Array(this.#program.length * (text.length + 1))
-    const slots = new Array<number>((this.groupCount + 1) * 2).fill(NOT_SET)
-    // What failed at a place fails there for every beginning, so the marks stay from one beginning to the next.
-    for (let begin = 0; begin <= text.length; begin++) {
-      if (!this.#matchFrom(text, begin, visited, slots)) continue
-      return Array.from({ length: this.groupCount + 1 }, (_, group) => {
-        const [from, to] = [slots[group * 2] as number, slots[group * 2 + 1] as number]
-        return from === NOT_SET || to === NOT_SET ? undefined : text.slice(from, to)
-      })
-    }
-    return undefined
-  }
-
-  #matchFrom(text: string, begin: number, visited: Uint8Array, slots: number[]): boolean {
-    const alternatives: Alternative[] = [{ state: 0, at: begin, slot: NO_SLOT }]
-    for (let next = alternatives.pop(); next !== undefined; next = alternatives.pop()) {
-      if (next.slot !== NO_SLOT) slots[next.slot] = next.at
-      else if (this.#follow(text, next.state, next.at, visited, slots, alternatives)) return true
-    }
-    return false
-  }
-
-  /** Goes on from a state at a place until it matches or fails; leaves what else can be tried. */
-  #follow(text: string, from: number, place: number, visited: Uint8Array, slots: number[], alternatives: Alternative[]): boolean {
-    let state = from
-    let at = place
-    for (;;) {
-      const mark = state * (text.length + 1) + at
-      if (visited[mark] === 1) return false
-      visited[mark] = 1
-      const instruction = must(this.#program[state], 'a program ends with its match')
-      switch (instruction.op) {
-        case 'character': {
-          const code = text.codePointAt(at)
-          if (code === undefined || !instruction.accepts(code)) return false
-          at += code > 0xffff ? 2 : 1
-          state++
-          break
-        }
-        case 'split':
-          alternatives.push({ state: instruction.second, at, slot: NO_SLOT })
-          state = instruction.first
-          break
-        case 'save':
-          alternatives.push({ state: 0, at: slots[instruction.slot] as number, slot: instruction.slot })
-          slots[instruction.slot] = at
-          state++
-          break
-        case 'start':
-          if (at !== 0) return false
-          state++
-          break
-        case 'end':
-          if (at !== text.length) return false
-          state++
-          break
-        case 'match':
-          return true
-      }
-    }
+    const matcher = this.#regex.matcher(text)
+    if (!matcher.find()) return undefined
+    const groups: (string | undefined)[] = []
+    for (let group = 0; group <= this.groupCount; group++) groups.push(matcher.group(group + 1) ?? undefined)
+    return groups
   }
 }
 
-/** False when the program would become too large. */
-function emit(program: Instruction[], node: RegexNode): boolean {
-  if (program.length >= INSTRUCTIONS_MAX) return false
-  switch (node.kind) {
-    case 'character':
-      program.push({ op: 'character', accepts: node.accepts })
-      return true
-    case 'start':
-    case 'end':
-      program.push({ op: node.kind })
-      return true
-    case 'sequence':
-      return node.items.every((item) => emit(program, item))
-    case 'choice':
-      return emitChoice(program, node.options)
-    case 'repetition':
-      return emitRepetition(program, node)
-    case 'group': {
-      if (node.index === undefined) return emit(program, node.body)
-      program.push({ op: 'save', slot: node.index * 2 })
-      if (!emit(program, node.body)) return false
-      program.push({ op: 'save', slot: node.index * 2 + 1 })
-      return true
-    }
+/** Whether the groups are balanced and the expanded pattern is small enough. re2js's own limit is millions of instructions. */
+function fitsLimits(tokens: readonly RegExpMatchArray[]): boolean {
+  const groupStarts: number[] = []
+  let size = 0
+  // After a quantifier, `?` only makes it lazy.
+  let previous = ''
+  let operandStart: number | undefined = 0
+  for (const [token, min, max] of tokens) {
+    if (token.startsWith('(')) {
+      groupStarts.push(size)
+      if (token === '(') size += 2
+    } else if (token === ')') operandStart = groupStarts.pop()
+    else if (min !== undefined) size += Math.max(1, size - operandStart) * Math.max(0, Number(max?.slice(1) || min) - 1)
+    else if (token !== '?' || !/^[*+?{]/.test(previous)) operandStart = size++
+    previous = token
+    if (operandStart === undefined || size > INSTRUCTIONS_MAX || groupStarts.length > GROUP_DEPTH_MAX) return false
   }
+  return groupStarts.length === 0
 }
 
-function emitChoice(program: Instruction[], options: readonly RegexNode[]): boolean {
-  const exits: Extract<Instruction, { op: 'split' }>[] = []
-  for (const [at, option] of options.entries()) {
-    const isLast = at === options.length - 1
-    const split = { op: 'split' as const, first: program.length + 1, second: 0 }
-    if (!isLast) program.push(split)
-    if (!emit(program, option)) return false
-    if (isLast) break
-    const exit = { op: 'split' as const, first: 0, second: 0 }
-    program.push(exit)
-    exits.push(exit)
-    split.second = program.length
-  }
-  for (const exit of exits) exit.first = exit.second = program.length
-  return true
-}
-
-function emitRepetition(program: Instruction[], node: Extract<RegexNode, { kind: 'repetition' }>): boolean {
-  const { body, min, max, isGreedy } = node
-  const branch = (split: Extract<Instruction, { op: 'split' }>, inside: number, outside: number): void => {
-    split.first = isGreedy ? inside : outside
-    split.second = isGreedy ? outside : inside
-  }
-  for (let count = 0; count < min; count++) if (!emit(program, body)) return false
-  if (max === Number.POSITIVE_INFINITY) {
-    const split = { op: 'split' as const, first: 0, second: 0 }
-    const again = program.push(split) - 1
-    if (!emit(program, body)) return false
-    program.push({ op: 'split', first: again, second: again })
-    branch(split, again + 1, program.length)
-    return true
-  }
-  const splits: { readonly split: Extract<Instruction, { op: 'split' }>; readonly inside: number }[] = []
-  for (let count = min; count < max; count++) {
-    const split = { op: 'split' as const, first: 0, second: 0 }
-    splits.push({ split, inside: program.push(split) })
-    if (!emit(program, body)) return false
-  }
-  for (const { split, inside } of splits) branch(split, inside, program.length)
-  return true
+function toRe2([token, min]: RegExpMatchArray): string {
+  if (token === '.') return DOT
+  // RE2 reads a count with leading zeros as literal text.
+  if (min !== undefined) return token.replace(/\d+/g, (count) => String(Number(count)))
+  if (token in CLASS_MEMBERS) return `[${CLASS_MEMBERS[token]}]`
+  return token.replace(/\\u(.{4})|\\./g, (text, code?: string) => (code === undefined ? (CLASS_MEMBERS[text] ?? text) : `\\x{${code}}`))
 }

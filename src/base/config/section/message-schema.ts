@@ -23,8 +23,7 @@ export const REWRITE = tables(
     regex: text({
       example: '^old/([^/]+)/(.+)$',
       pattern: { test: (pattern) => pattern.length <= 1024 && LinearRegex.compile(pattern) !== undefined },
-      expected:
-        'a regular expression of at most 1024 characters without look-around and references to groups, and with nothing repeated that can be empty',
+      expected: 'a regular expression of at most 1024 characters without flags, look-around and back-references',
       text: 'Which of these; a table whose regex finds nothing does not fit. Topics and filters of more than 1024 characters are refused.',
     }),
     to: text({

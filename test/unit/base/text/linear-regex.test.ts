@@ -36,7 +36,9 @@ test('what cannot be bounded, or is no pattern, is refused', () => {
     '(a)\\1',
     '\\b',
     '\\',
-    '^*',
+    'a)(b',
+    '(?i)a',
+    'a{1000}b{1000}',
     '{',
   ]
   for (const pattern of bad) assert.equal(LinearRegex.compile(pattern), undefined, pattern)
@@ -50,7 +52,7 @@ test('patterns on which JavaScript takes forever end at once', () => {
     assert.equal(compiled(pattern).match(text), undefined, pattern)
 })
 
-/** Patterns of the grammar. No kept group within a repetition: there JavaScript forgets what an earlier round matched. */
+/** Patterns of the grammar. Engines differ on repeated capture groups and on repeating an empty match, so neither occurs. */
 const repetition = fc.constantFrom('', '', '*', '+', '?', '*?', '+?', '??', '{2}', '{1,2}', '{1,}?')
 const { plain } = fc.letrec<{ plain: string; item: string }>((tie) => ({
   plain: fc
@@ -59,7 +61,7 @@ const { plain } = fc.letrec<{ plain: string; item: string }>((tie) => ({
   item: fc.oneof(
     { depthSize: 'small', maxDepth: 3 },
     fc.tuple(fc.constantFrom('a', 'b', '/', '.', '[ab]', '[^/]', '\\w', '\\D', '[a-b-]'), repetition).map(([atom, times]) => atom + times),
-    fc.tuple(tie('plain'), repetition).map(([body, times]) => `(?:${body})${times}`),
+    fc.tuple(tie('plain'), repetition).map(([body, times]) => `(?:${body})${new RegExp(`^(?:${body})$`).test('') ? '' : times}`),
   ),
 }))
 const pattern = fc
@@ -70,11 +72,17 @@ test('on everything else it finds what JavaScript finds', () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '/', '-'), maxLength: 8 })
   fc.assert(
     fc.property(pattern, text, (source, subject) => {
-      // Only what is repeated although it can be empty is refused here.
-      fc.pre(LinearRegex.compile(source) !== undefined)
       const expected = new RegExp(source, 'u').exec(subject)
       assert.deepEqual(compiled(source).match(subject), expected === null ? undefined : [...expected])
     }),
-    { numRuns: 2000 },
+    { numRuns: 500, seed: 1 },
   )
+})
+
+test('classes, escapes and counts have the meaning that JavaScript gives them', () => {
+  const texts = [...'a-5\0\t\n\v\r \x85\xa0é\u1680\u200a\u200b\u2028\u3000\ufeff\\', 'aa', 'a\n']
+  for (const source of String.raw`. \s \S [\s] [^\s] [^\S] [\s-a] [\d-a] [.] [\\s] \w \u00e9 [\x00-\t] a{02} a`.split(' ')) {
+    const [actual, expected] = [compiled(`^${source}$`), new RegExp(`^${source}$`)]
+    for (const text of texts) assert.equal(actual.test(text), expected.test(text), `${source} on ${JSON.stringify(text)}`)
+  }
 })

@@ -95,7 +95,7 @@ async function match({ ports, topics, coordinator }: GroupSide, { rights }: Call
   const compiled = compile(regex)
   const names: string[] = []
   await inTurns(ports.clock, topics.all(), ({ name, filter }) => {
-    if (compiled?.match(name) !== undefined && rights.sees(name, filter) && rights.mayRead(name, filter)) names.push(name)
+    if (compiled?.test(name) && rights.sees(name, filter) && rights.mayRead(name, filter)) names.push(name)
   })
   return { regex, names, version }
 }
