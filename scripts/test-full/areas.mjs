@@ -34,7 +34,7 @@ export const FULL_AREAS = {
   disk: { debian: [...CLIENTS, 'gcc', 'libc6-dev', 'e2fsprogs'], steps: [files('disk')] },
   upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
   nodes: { debian: CLIENTS, steps: [files('nodes')] },
-  kafka: { debian: [...CLIENTS, 'chromium'], steps: [files('kafka')] },
+  kafka: { debian: [...CLIENTS, 'chromium', 'protobuf-compiler'], steps: [files('kafka')] },
   connectors: {
     debian: [...CLIENTS, ...DATABASES, 'slapd', 'rabbitmq-server', 'influxdb', 'victoria-metrics'],
     conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch' },

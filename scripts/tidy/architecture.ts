@@ -227,8 +227,6 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   'lossless-json': ['src/base/value/', 'src/console/'],
   jose: ['src/broker/security/source/', 'src/runtime/source/'],
   re2js: ['src/base/text/'],
-  ajv: ['src/broker/schema/json/'],
-  avsc: ['src/broker/schema/avro/'],
   protobufjs: ['src/broker/schema/protobuf/'],
   preact: ['src/console/'],
 }

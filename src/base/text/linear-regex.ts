@@ -34,10 +34,14 @@ export class LinearRegex {
   /** Instructions of the compiled program. Compile time and memory are proportional to it. */
   readonly size: number
 
-  private constructor(regex: RE2JS) {
+  /** Instructions that can be active at one input position. */
+  readonly #width: number
+
+  private constructor(regex: RE2JS, width: number) {
     this.#regex = regex
     this.groupCount = regex.groupCount() - 1
     this.size = regex.programSize()
+    this.#width = Math.min(width, this.size)
   }
 
   /** Undefined if the pattern is invalid or breaks REGEX_RULE. */
@@ -47,7 +51,7 @@ export class LinearRegex {
     if (tokens.reduce((length, [token]) => length + token.length, 0) < pattern.length || !fitsLimits(tokens)) return undefined
     try {
       // The outer group turns off re2js's one-pass analysis of anchored patterns, which takes cubic time.
-      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`))
+      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`), widthOf(tokens))
     } catch (error) {
       if (error instanceof RE2JSException) return undefined
       throw error
@@ -56,7 +60,7 @@ export class LinearRegex {
 
   /** Upper bound on the work of `test` for input of this length, in steps of about 20 ns. */
   cost(length: number): number {
-    return this.size * (length + 1)
+    return this.size + 2 * this.#width * (length + 1)
   }
 
   test(text: string): boolean {
@@ -92,6 +96,15 @@ function fitsLimits(tokens: readonly RegExpMatchArray[]): boolean {
     if (operandStart === undefined || size > INSTRUCTIONS_MAX || groupStarts.length > GROUP_DEPTH_MAX) return false
   }
   return groupStarts.length === 0
+}
+
+/** An anchored sequence such as `^[a-z]{1,255}-\d$` has only one way to match, up to the end of its first variable repetition. Infinite for other patterns. */
+function widthOf(tokens: readonly RegExpMatchArray[]): number {
+  const variable = tokens.findIndex(([token, , max]) => '*+?'.includes(token) || max !== undefined)
+  if (tokens[0]?.[0] !== '^' || /^[*+?{]/.test(tokens[1]?.[0] ?? '') || tokens.some(([token]) => '|)'.includes(token)))
+    return Number.POSITIVE_INFINITY
+  const rest = variable < 0 ? [] : tokens.slice(variable + 1)
+  return rest.reduce((width, [, min, max]) => width + 1 + 2 * Number(max?.slice(1) || (min ?? 0)), 1)
 }
 
 function toRe2([token, min]: RegExpMatchArray): string {

@@ -14,14 +14,17 @@ export class RawJson {
 }
 
 const DEPTH_MAX = 256
+const NUMBER = /[-+.\deE]+/y
+/** Common numbers that a double certainly writes back unchanged: at most 15 digits, no trailing zero in the fraction, no exponent. */
+const PLAIN_NUMBER = /(?:0|-?[1-9]\d{0,14}|-?\d{1,9}\.\d{0,5}[1-9])(?![-+.\deE])/y
 
 /** Tolerates a byte order mark, padding and trailing NULs. Of duplicate keys the last one wins. */
-export function parseValue(input: Buffer | string): { readonly value: Value } | { readonly error: string } {
+export function parseValue(input: Buffer | string): { readonly value: Value } | { readonly error: string; readonly isLimit?: true } {
   const decoded = input.toString()
   if (typeof input !== 'string' && decoded.includes('\ufffd') && !input.equals(Buffer.from(decoded))) return { error: 'not valid UTF-8' }
   const text = trimJson(decoded)
   const kind = scan(text)
-  if (kind === 'deep') return { error: `nested more than ${DEPTH_MAX} levels deep` }
+  if (kind === 'deep') return { error: `nested more than ${DEPTH_MAX} levels deep`, isLimit: true }
   try {
     const value: unknown =
       kind === 'plain' ? JSON.parse(text) : parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue })
@@ -61,19 +64,28 @@ function parseNumber(text: string): number | ExactNumber {
 
 /** 'plain' when the much faster JSON.parse would lose nothing. Does not validate. */
 function scan(text: string): 'plain' | 'exact' | 'deep' {
-  const tokens = /["[\]{}]|[-\d][-+.\deE]*/g
   let depth = 0
   let isPlain = true
-  for (let found = tokens.exec(text); found !== null; found = tokens.exec(text)) {
-    const [token] = found
-    if (token === '"') tokens.lastIndex = endOfString(text, tokens.lastIndex)
-    else if (token === '[' || token === '{') depth++
-    else if (token === ']' || token === '}') depth--
-    else isPlain &&= typeof parseNumber(token) === 'number'
+  for (let at = 0; at < text.length; ) {
+    const start = at++
+    const character = text[start]
+    if (character === '"') at = endOfString(text, at)
+    else if (character === '[' || character === '{') depth++
+    else if (character === ']' || character === '}') depth--
+    else if (isPlain && (character === '-' || isDigit(text, start))) {
+      PLAIN_NUMBER.lastIndex = NUMBER.lastIndex = start
+      if (PLAIN_NUMBER.test(text)) at = PLAIN_NUMBER.lastIndex
+      else if (NUMBER.test(text)) {
+        at = NUMBER.lastIndex
+        isPlain = typeof parseNumber(text.slice(start, at)) === 'number'
+      }
+    }
     if (depth > DEPTH_MAX) return 'deep'
   }
   return isPlain ? 'plain' : 'exact'
 }
+
+const isDigit = (text: string, at: number): boolean => text.charCodeAt(at) >= 0x30 && text.charCodeAt(at) <= 0x39
 
 function endOfString(text: string, from: number): number {
   let at = from

@@ -51,6 +51,11 @@ export const sourceOf = ({ type, schema, references }: SchemaVersion): object =>
   schema,
 })
 
+/** The version with its schema in the `format` of the request. Protobuf deserializers that cannot parse text ask for 'serialized'. */
+export async function formatted(registry: SchemaRegistry, version: SchemaVersion, { query }: RegistryRequest): Promise<SchemaVersion> {
+  return query['format']?.toLowerCase() === 'serialized' ? { ...version, schema: await registry.serialize(version) } : version
+}
+
 export const shownOf = (one: SchemaVersion): object => ({ subject: one.subject, version: one.version, id: one.id, ...sourceOf(one) })
 
 /** Those of `versions` that the request wants to see. */

@@ -7,6 +7,7 @@ import type { SchemaVersion } from '../schema/schema-versions.ts'
 import {
   CODES,
   confluentName,
+  formatted,
   isSet,
   json,
   pageOf,
@@ -19,7 +20,7 @@ import {
   visibleOf,
 } from './answers.ts'
 
-const get = (path: string, answer: (request: RegistryRequest) => RegistryAnswer): RegistryRoute => ({
+const get = (path: string, answer: (request: RegistryRequest) => RegistryAnswer | Promise<RegistryAnswer>): RegistryRoute => ({
   method: 'get',
   path,
   action: 'read',
@@ -38,9 +39,9 @@ export const lookupRoutes = (registry: SchemaRegistry): readonly RegistryRoute[]
 
 function subjectRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
   const ofVersion = (path: string, answer: (version: SchemaVersion, request: RegistryRequest) => RegistryAnswer): RegistryRoute =>
-    get(`/subjects/:subject/versions/:version${path}`, (request) => {
+    get(`/subjects/:subject/versions/:version${path}`, async (request) => {
       const found = versionIn(versionsOf(registry, request), request)
-      return 'kind' in found ? found : answer(found, request)
+      return 'kind' in found ? found : answer(await formatted(registry, found, request), request)
     })
   /** By name, each with its newest version first. */
   const listed = (request: RegistryRequest): readonly (readonly [string, readonly SchemaVersion[]])[] => {
@@ -67,7 +68,7 @@ function subjectRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
     ofVersion('', (version) => json(shownOf(version))),
     ofVersion('/schema', textOf),
     ofVersion('/referencedby', (version, request) => {
-      const ids = visibleOf(registry.versions.referrersOf(version), request).map(({ id }) => id)
+      const ids = visibleOf(registry.versions.referrersOf(version.subject, [version]), request).map(({ id }) => id)
       return pageOf([...new Set(ids)], request)
     }),
   ]
@@ -78,13 +79,13 @@ function idRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
     path: string,
     answer: (first: SchemaVersion, visible: readonly SchemaVersion[], request: RegistryRequest) => RegistryAnswer,
   ) =>
-    get(`/schemas/ids/:id${path}`, (request) => {
+    get(`/schemas/ids/:id${path}`, async (request) => {
       const { id = '' } = request.params
       const versions = registry.versions.byId.get(Number(id))
       const first = versions?.[0]
       return first === undefined
         ? refusal(CODES.schemaNotFound, `Schema ${id} not found`)
-        : answer(first, visibleOf(versions, request), request)
+        : answer(await formatted(registry, first, request), visibleOf(versions, request), request)
     })
   return [
     ofId('', (first) => json(sourceOf(first))),

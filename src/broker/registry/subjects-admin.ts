@@ -4,11 +4,23 @@ import { z } from 'zod'
 import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
-import { demandReadable, identityOf, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
+import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
 import { SCHEMA_TYPES } from '../schema/schema-languages.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { GivenNumbers, SchemaVersion } from '../schema/schema-versions.ts'
-import { CODES, isLatest, isSet, json, NUMBER_MAX, shownOf, subjectNotFound, subjectOf, versionIn, versionsOf } from './answers.ts'
+import {
+  CODES,
+  formatted,
+  isLatest,
+  isSet,
+  json,
+  NUMBER_MAX,
+  shownOf,
+  subjectNotFound,
+  subjectOf,
+  versionIn,
+  versionsOf,
+} from './answers.ts'
 
 const INTEGER = z.number().int().max(NUMBER_MAX)
 /** Clients write "none" as null, 0 or -1. */
@@ -63,9 +75,10 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
     post('/subjects/:subject', 'read', async (source, request) => {
       const versions = versionsOf(registry, request)
       if (versions.length === 0) return subjectNotFound(subjectOf(request))
-      const identity = identityOf(source)
-      const found = versions.find((one) => one.identity === identity)
-      return found === undefined ? refusal(CODES.schemaNotFound, 'Schema not found') : json(shownOf(found))
+      const found = await registry.versions.findEqual(source, versions)
+      return found === undefined
+        ? refusal(CODES.schemaNotFound, 'Schema not found')
+        : json(shownOf(await formatted(registry, found, request)))
     }),
     post('/compatibility/subjects/:subject/versions', 'register', (source, request) => verdict(source, request)),
     post('/compatibility/subjects/:subject/versions/:version', 'register', async (source, request) => {

@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // What readers of binary payloads share: a place in the bytes, numbers in groups of 7 bits, and what was wrong first.
-import { DEPTH_MAX, type Misfit, misfit } from './schema-language.ts'
-
-const VARINT_BYTES_MAX = 10
+import { type Misfit, misfit, type Payload } from './payload.ts'
+import { DEPTH_MAX } from './schema-language.ts'
+import type { WorkBudget } from './work-budget.ts'
 
 export class PayloadReader {
   readonly bytes: Buffer
+  readonly end: number
+  readonly budget: WorkBudget
   at: number
   /** Names of the fields around what was wrong, from the outside in. */
   readonly place: string[] = []
   #problem = ''
   #isTooMuch = false
 
-  constructor(bytes: Buffer, start: number) {
+  constructor({ bytes, start, end, budget }: Payload) {
+    this.end = end
+    this.budget = budget
     this.bytes = bytes
     this.at = start
   }
@@ -29,9 +33,24 @@ export class PayloadReader {
   }
 
   /** It may fit, and is more than is looked at. */
-  failLarge(problem = `it is nested deeper than ${DEPTH_MAX} levels`): false {
+  failTooDeep(): false {
     this.#isTooMuch = true
-    return this.fail(problem)
+    return this.fail(`it is nested deeper than ${DEPTH_MAX} levels`)
+  }
+
+  /** Whether the bytes from `start` to the current position are valid UTF-8. */
+  isTextFrom(start: number): boolean {
+    const { bytes, at: end } = this
+    let ascii = start
+    while (ascii < end && (bytes[ascii] as number) < 0x80) ascii++
+    this.budget.spend(1 + ((ascii - start) >> 3))
+    if (ascii === end) return true
+    this.budget.spend(8 + ((end - ascii) >> 1))
+    const text = bytes.toString('utf8', ascii, end)
+    // Invalid bytes decode to U+FFFD, but so does that character itself.
+    if (!text.includes('\ufffd')) return true
+    this.budget.spend(25)
+    return Buffer.from(text).equals(bytes.subarray(ascii, end)) || this.fail('a string is not in UTF-8')
   }
 
   forward(count: number, end: number): boolean {
@@ -40,18 +59,21 @@ export class PayloadReader {
     return true
   }
 
-  /** The lowest group comes first. NaN when there is none. Beyond 2^53 it is only nearly right. */
+  /** The lowest group comes first. NaN unless it fits 64 bits. The range check is exact; the result is rounded beyond 2^53. */
   varint(end: number): number {
     let value = 0
     let scale = 1
-    const last = Math.min(end, this.at + VARINT_BYTES_MAX)
-    while (this.at < last) {
+    while (this.at < end) {
       const byte = this.bytes[this.at++] as number
+      if (scale === 2 ** 63 && byte > 1) {
+        this.fail('a number has more than 64 bits')
+        return Number.NaN
+      }
       value += (byte & 0x7f) * scale
       if (byte < 0x80) return value
       scale *= 0x80
     }
-    this.fail(this.at === end ? 'it ends too early' : 'a number has too many bytes')
+    this.fail('it ends too early')
     return Number.NaN
   }
 }

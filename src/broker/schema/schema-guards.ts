@@ -6,7 +6,7 @@ import type { Counter, Metrics } from '#base/port/metrics'
 import type { MessageProperties } from '#contract/client/message-client'
 import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard, type TopicPolicy } from '#messaging'
 import type { RefusalLog } from '../metric/refusal-log.ts'
-import type { MisfitReason } from './schema-language.ts'
+import type { MisfitReason } from './payload.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
 
 export interface GuardServices {
@@ -41,6 +41,7 @@ export class SchemaGuards {
   setTopics(topics: readonly TopicPolicy[]): void {
     this.#topics = topics.filter(({ schema }) => schema !== undefined)
     this.#guards.clear()
+    this.#registry.setInUse(topics.flatMap(({ schema }) => schema ?? []))
   }
 
   /** Settings of the topics that a schema is for. */

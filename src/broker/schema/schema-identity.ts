@@ -2,7 +2,8 @@
 // What a schema is made of, and when two are the same: clients write one schema with other blanks, and with the members of its objects in another order.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { inNameOrder } from './member-order.ts'
+import { parseValue } from '#base/value/json'
+import { canonicalJson } from './canonical-json.ts'
 import { DEPTH_MAX } from './schema-language.ts'
 import type { SchemaType } from './schema-languages.ts'
 
@@ -45,13 +46,10 @@ export function identityOf({ type, schema, references }: SchemaSource): string {
 }
 
 function plainJson(text: string, type: SchemaType): string {
-  try {
-    const value: unknown = JSON.parse(text)
-    // In Avro, "string" is short for {"type": "string"}.
-    return JSON.stringify(type === 'avro' && typeof value === 'string' ? { type: value } : value, inNameOrder)
-  } catch {
-    return text
-  }
+  const parsed = parseValue(text)
+  if ('error' in parsed) return text
+  // In Avro, "string" is short for {"type": "string"}.
+  return canonicalJson(type === 'avro' && typeof parsed.value === 'string' ? { type: parsed.value } : parsed.value)
 }
 
 /** Brackets in brackets: enough to keep those who read the schema from running out of stack. */

@@ -1,28 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // The port of languages in which payloads are described: JSON Schema, Avro, Protobuf. Each has a folder of its own beside this file and a line in `schema-languages.ts`.
-
-/** 'malformed': the payload is none of the format. 'mismatch': it is one, and not what the schema describes. 'limit': to check it would take too long. */
-export type MisfitReason = 'malformed' | 'mismatch' | 'limit'
-
-/** What is wrong with a payload. */
-export interface Misfit {
-  readonly reason: MisfitReason
-  /** For the people who make the message. */
-  readonly problem: string
-}
+import { parseValue } from '#base/value/json'
+import type { Value } from '#base/value/value'
+import type { Misfit, Payload } from './payload.ts'
+import type { WorkBudget } from './work-budget.ts'
 
 /** A schema that is ready to be used. */
 export interface CompiledSchema {
-  /** What is wrong with the payload `bytes[start, end)`; undefined when it fits. Its time is bounded, whatever the payload is. */
-  check(bytes: Buffer, start: number, end: number): Misfit | undefined
+  /** What is wrong with the payload; undefined when it fits. Throws LimitExceeded. */
+  check(payload: Payload): Misfit | undefined
   /** Checks what follows the id in a payload that begins with one, where that is more than the value. */
   readonly framed?: Pick<CompiledSchema, 'check'>
-  /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. */
-  obstacleFor(later: CompiledSchema): string | undefined
+  /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. Throws LimitExceeded. */
+  obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined
+  /** The binary form in base64, if the language has one. */
+  readonly serialize?: () => string
 }
 
 export interface SchemaLanguage {
-  /** Imports what the language needs. Rejects with platformUnsupported when it is not installed. */
+  /** Imports what the language needs. */
   load(): Promise<SchemaCompiler>
 }
 
@@ -33,11 +29,23 @@ export interface UsedSchema {
 }
 
 /** Throws anything when the text is no schema. In `used`, each stands behind those that it uses itself. */
-export type SchemaCompiler = (text: string, used?: readonly UsedSchema[]) => CompiledSchema
+export type SchemaCompiler = (text: string, used: readonly UsedSchema[]) => Compilation<CompiledSchema>
+
+/** Work that can be suspended. Each step yields its weight: an estimate of the bytes that it has allocated, which also stands for its time. */
+export type Compilation<T> = Generator<number, T, void>
+
+/** Of a character of parsed text, and of one compiled keyword, type, field or instruction. */
+export const WEIGHT = Object.freeze({ character: 20, element: 256 })
 
 /** Larger payloads are not looked at. */
 export const PAYLOAD_BYTES_MAX = 1024 * 1024
 /** Messages in messages, lists in lists. */
 export const DEPTH_MAX = 100
 
-export const misfit = (reason: MisfitReason, problem: string): Misfit => ({ reason, problem })
+export function* parseSchemaJson(text: string): Compilation<Value> {
+  const parsed = parseValue(text)
+  if ('error' in parsed) throw new Error(parsed.error)
+  const containers = text.match(/[[{]/g)?.length ?? 0
+  yield WEIGHT.character * text.length + (WEIGHT.element / 2) * containers
+  return parsed.value
+}

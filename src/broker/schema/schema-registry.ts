@@ -4,13 +4,17 @@
 //   payload := value  |  0x00, id u32, value          The second is what serializers for Kafka write.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
+import { SharedCall } from '#base/pace/shared-call'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import { CompiledSchemas } from './compiled-schemas.ts'
+import { CompiledSchemas, INLINE_WEIGHT_MAX } from './compiled-schemas.ts'
+import { type Misfit, misfit, Payload } from './payload.ts'
 import { identityOf, type SchemaSource } from './schema-identity.ts'
-import { type CompiledSchema, type Misfit, misfit, PAYLOAD_BYTES_MAX } from './schema-language.ts'
+import { type CompiledSchema, PAYLOAD_BYTES_MAX } from './schema-language.ts'
 import { ALL_SUBJECTS, COMPATIBILITIES, type Compatibility, MODES, type Mode, SchemaSetting } from './schema-setting.ts'
 import { type GivenNumbers, type SchemaVersion, SchemaVersions } from './schema-versions.ts'
+import { LimitExceeded, WorkBudget } from './work-budget.ts'
 
 export interface Subject {
   readonly name: string
@@ -32,28 +36,57 @@ export class SchemaRegistry {
   readonly versions: SchemaVersions
   readonly compatibility: SchemaSetting<Compatibility>
   readonly mode: SchemaSetting<Mode>
-  readonly #clock: Clock
+  readonly #share: LoopShare
   readonly #compiled: CompiledSchemas
   readonly #subjects = new Map<string, Subject>()
+  #inUse: ReadonlySet<string> = new Set()
+  /** Compiles the subjects in use before their payloads arrive. */
+  readonly #warmUp = new SharedCall(async () => {
+    for (const subject of this.#inUse) await this.prepare(subject)
+  })
   #isStarted = false
 
   constructor(tables: ClusterTables, clock: Clock) {
     this.versions = new SchemaVersions(tables, clock)
     this.compatibility = new SchemaSetting<Compatibility>(tables, 'compatibility', COMPATIBILITIES)
     this.mode = new SchemaSetting<Mode>(tables, 'mode', MODES)
-    this.#clock = clock
-    this.#compiled = new CompiledSchemas(this.versions)
+    this.#share = new LoopShare(clock)
+    this.#compiled = new CompiledSchemas(this.versions, this.#share, (subject) => this.#inUse.has(subject))
   }
 
   /** Resolves when payloads can be checked. */
   async start(): Promise<void> {
-    await Promise.all([this.compatibility.follow(() => this.#arrange()), this.mode.follow(() => undefined)])
-    await this.versions.follow(() => {
-      this.#arrange()
+    await Promise.all([
+      this.compatibility.follow((names) => this.#arrange(names.includes(ALL_SUBJECTS) ? this.versions.bySubject.keys() : names)),
+      this.mode.follow(() => undefined),
+    ])
+    await this.versions.follow((names) => {
+      this.#arrange(names)
       void this.#compiled.update()
+      if ([...names].some((name) => this.#inUse.has(name))) void this.#warmUp.join()
     })
-    await this.#compiled.update()
+    await Promise.all([this.#compiled.update(), this.#warmUp.join()])
     this.#isStarted = true
+  }
+
+  /** The subjects that topics are checked against. */
+  setInUse(subjects: readonly string[]): void {
+    this.#inUse = new Set(subjects)
+    void this.#warmUp.join()
+  }
+
+  /** Resolves when the versions that payloads of the subject are checked against have been compiled. */
+  async prepare(subject: string): Promise<void> {
+    for (const version of this.#subjects.get(subject)?.versions.slice(0, VERSIONS_CHECKED) ?? []) await this.#compiled.of(version)
+  }
+
+  /** A Protobuf schema as a file descriptor in base64; any other as its text. Rejects with configInvalid. */
+  async serialize(version: SchemaVersion): Promise<string> {
+    if (version.type !== 'protobuf') return version.schema
+    const compiled = await this.#compiled.of(version)
+    if (typeof compiled === 'string') throw new PlatformError(ERROR_CODES.configInvalid, compiled)
+    await this.#share.enter()
+    return compiled.serialize?.() ?? version.schema
   }
 
   /** Before, it seems to be empty. */
@@ -72,19 +105,22 @@ export class SchemaRegistry {
     const versions = this.#subjects.get(subject)?.versions ?? []
     if (versions.length > 0 && end - start > PAYLOAD_BYTES_MAX) return misfit('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
     const named = end - start >= FRAME_BYTES && bytes[start] === 0 ? withId(versions, bytes.readUInt32BE(start + 1)) : undefined
+    const payload = new Payload(bytes, start, end)
+    const allowance = { weight: INLINE_WEIGHT_MAX }
     if (named !== undefined) {
-      const compiled = this.#compiled.of(named)
+      const compiled = this.#compiled.now(named, allowance)
       if (typeof compiled === 'string') return undefined
-      first = (compiled.framed ?? compiled).check(bytes, start + FRAME_BYTES, end)
+      first = payload.from(start + FRAME_BYTES).checkAgainst(compiled.framed ?? compiled)
       // Otherwise it may be a plain value of Avro that begins with these bytes.
       if (first === undefined) return undefined
     }
     for (let at = 0; at < versions.length && at < VERSIONS_CHECKED; at++) {
-      const compiled = this.#compiled.of(versions[at] as SchemaVersion)
+      const compiled = this.#compiled.now(versions[at] as SchemaVersion, allowance)
       if (typeof compiled === 'string') return undefined
-      const found = compiled.check(bytes, start, end)
+      const found = payload.checkAgainst(compiled)
       if (found === undefined) return undefined
-      first ??= found
+      // A version that was cut short might have matched: the limit is the reason to report.
+      if (first === undefined || found.reason === 'limit') first = found
     }
     return first
   }
@@ -95,29 +131,31 @@ export class SchemaRegistry {
     if (versions === undefined) return `there is no schema '${subject}'`
     return versions
       .slice(0, VERSIONS_CHECKED)
-      .map((version) => this.#compiled.of(version))
-      .find((compiled) => typeof compiled === 'string')
+      .map((version) => this.#compiled.problemOf(version))
+      .find((problem) => problem !== undefined)
   }
 
   /**
    * Adds a version, or gives the one that is the same. Rejects with configInvalid, conflict when it does not go with the versions before, notPermitted when the mode
-   * forbids it, tooLarge, quotaExceeded and platformUnsupported.
+   * forbids it, tooLarge and quotaExceeded.
    */
   async add(name: string, source: SchemaSource, options: AddOptions = {}): Promise<SchemaVersion> {
     await this.versions.catchUp()
     const compiled = await this.#compiled.compile(source)
-    const identity = identityOf(source)
     for (;;) {
       const serial = this.versions.nextSerial
       const versions = this.#subjects.get(name)?.versions ?? []
-      const same = (options.reuse === 'any' ? versions : versions.slice(0, 1)).find((one) => one.identity === identity)
+      const same = await this.versions.findEqual(source, options.reuse === 'any' ? versions : versions.slice(0, 1))
       if (same !== undefined && (options.id ?? same.id) === same.id) return same
       this.demandWritable(name)
-      this.#demandFree(name, identity, options)
+      this.#demandFree(name, source, options)
       const obstacle = this.mode.of(name) === 'import' ? undefined : await this.#obstacleAmong(name, source, compiled)
       if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
       const added = await this.versions.add(serial, name, source, options)
-      if (added !== undefined) return added
+      if (added === undefined) continue
+      // A topic may be given this schema next.
+      await this.#compiled.of(added)
+      return added
     }
   }
 
@@ -130,8 +168,8 @@ export class SchemaRegistry {
   async remove(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): Promise<void> {
     this.demandWritable(name)
     const leaving = new Set(versions.map(({ serial }) => serial))
-    const referrer = versions
-      .flatMap((version) => this.versions.referrersOf(version))
+    const referrer = this.versions
+      .referrersOf(name, versions)
       .find(({ serial, isDeleted }) => !leaving.has(serial) && (how === 'erase' || !isDeleted))
     if (referrer !== undefined)
       throw new PlatformError(ERROR_CODES.conflict, `version ${referrer.version} of '${referrer.subject}' refers to '${name}'`)
@@ -145,14 +183,20 @@ export class SchemaRegistry {
       throw new PlatformError(ERROR_CODES.notPermitted, `${name === ALL_SUBJECTS ? 'the registry' : `'${name}'`} is in read-only mode`)
   }
 
-  #demandFree(name: string, identity: string, { id, version }: GivenNumbers): void {
+  #demandFree(name: string, source: SchemaSource, { id, version }: GivenNumbers): void {
     const refuse = (why: string): never => {
       throw new PlatformError(ERROR_CODES.notPermitted, why)
     }
     if (this.mode.of(name) !== 'import') {
       if (id !== undefined || version !== undefined) refuse(`'${name}' is not in import mode: the registry chooses id and version`)
     } else if (id === undefined) refuse(`'${name}' is in import mode: a schema has to bring its id`)
-    else if (this.versions.byId.get(id)?.some((one) => one.identity !== identity)) refuse(`another schema has the id ${id}`)
+    else if (
+      this.versions.byId
+        .get(id)
+        ?.slice(0, 1)
+        .some((one) => one.identity() !== identityOf(source))
+    )
+      refuse(`another schema has the id ${id}`)
     else if (version !== undefined && this.versions.find(name, version) !== undefined) refuse(`'${name}' has a version ${version}`)
   }
 
@@ -160,21 +204,35 @@ export class SchemaRegistry {
     const compatibility = this.compatibility.of(name)
     if (compatibility === 'none') return undefined
     const versions = only === undefined ? (this.#subjects.get(name)?.versions ?? []) : [only]
-    for (const [at, before] of (compatibility.endsWith('-transitive') ? versions : versions.slice(0, 1)).entries()) {
-      // Each may have to be compiled, which takes milliseconds.
-      if (at > 0) await new Promise<void>((resolve) => void this.#clock.after(0, resolve))
-      const earlier = before.type === type ? this.#compiled.of(before) : `it is in ${type}, and the version before in ${before.type}`
-      const obstacle = typeof earlier === 'string' ? earlier : obstacleBetween(earlier, added, compatibility)
+    for (const before of compatibility.endsWith('-transitive') ? versions : versions.slice(0, 1)) {
+      const earlier = before.type === type ? await this.#compiled.of(before) : `it is in ${type}, and the version before in ${before.type}`
+      const obstacle = typeof earlier === 'string' ? earlier : await this.#obstacleBetween(earlier, added, compatibility)
       if (obstacle !== undefined) return `${obstacle} (compatibility of '${name}' with version ${before.version}: ${compatibility})`
     }
     return undefined
   }
 
-  #arrange(): void {
-    this.#subjects.clear()
-    for (const [name, all] of [...this.versions.bySubject].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      const versions = all.filter(({ isDeleted }) => !isDeleted)
-      if (versions.length > 0) this.#subjects.set(name, { name, compatibility: this.compatibility.of(name), versions })
+  async #obstacleBetween(earlier: CompiledSchema, added: CompiledSchema, compatibility: Compatibility): Promise<string | undefined> {
+    const compare = async (writer: CompiledSchema, reader: CompiledSchema): Promise<string | undefined> => {
+      await this.#share.enter()
+      return writer.obstacleFor(reader, new WorkBudget())
+    }
+    try {
+      const backward = compatibility.startsWith('forward') ? undefined : await compare(earlier, added)
+      if (backward !== undefined) return `it does not take all that fitted before: ${backward}`
+      const forward = compatibility.startsWith('backward') ? undefined : await compare(added, earlier)
+      return forward && `the version before does not take all that fits now: ${forward}`
+    } catch (error) {
+      if (error instanceof LimitExceeded) return `the schemas are too large to be compared: ${error.message}`
+      throw error
+    }
+  }
+
+  #arrange(names: Iterable<string>): void {
+    for (const name of names) {
+      const versions = this.versions.bySubject.get(name)?.filter(({ isDeleted }) => !isDeleted) ?? []
+      if (versions.length === 0) this.#subjects.delete(name)
+      else this.#subjects.set(name, { name, compatibility: this.compatibility.of(name), versions })
     }
   }
 }
@@ -182,11 +240,4 @@ export class SchemaRegistry {
 function withId(versions: readonly SchemaVersion[], id: number): SchemaVersion | undefined {
   for (const version of versions) if (version.id === id) return version
   return undefined
-}
-
-function obstacleBetween(earlier: CompiledSchema, added: CompiledSchema, compatibility: Compatibility): string | undefined {
-  const backward = compatibility.startsWith('forward') ? undefined : earlier.obstacleFor(added)
-  if (backward !== undefined) return `it does not take all that fitted before: ${backward}`
-  const forward = compatibility.startsWith('backward') ? undefined : added.obstacleFor(earlier)
-  return forward && `the version before does not take all that fits now: ${forward}`
 }

@@ -41,7 +41,7 @@ export class SchemaSetting<Value extends string> {
     })
   }
 
-  follow(changed: () => void): Promise<void> {
+  follow(changed: (subjects: readonly string[]) => void): Promise<void> {
     return this.#table.follow(changed)
   }
 

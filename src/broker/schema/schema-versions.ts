@@ -5,10 +5,11 @@
 // knows the next id and the next version. An entry without an id has its serial number as id.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
-import { SCHEMA_TYPES } from './schema-languages.ts'
+import { SCHEMA_TYPES, type SchemaType } from './schema-languages.ts'
 
 interface StoredVersion extends Omit<SchemaSource, 'references'> {
   readonly subject: string
@@ -27,8 +28,8 @@ export interface SchemaVersion extends SchemaSource {
   readonly version: number
   /** Of one counter for all subjects. Equal schemas have the same. */
   readonly id: number
-  /** Equal for equal schemas. */
-  readonly identity: string
+  /** Equal for equal schemas. Computed on first use, which parses the schema. */
+  identity(): string
   readonly createdMs: number
   readonly isDeleted: boolean
 }
@@ -44,6 +45,8 @@ const TOTAL_BYTES_MAX = 16 * 1024 * 1024
 const ENTRY_BYTES = 256
 /** The entry of an erased version stays so long, so that a node that lags does not find its serial number free. */
 const ERASED_KEPT_MS = 10 * 60_000
+/** Characters of schema text that are parsed without letting the event loop run. */
+const IDENTIFIED_AT_ONCE = 16 * 1024
 
 export class SchemaVersions {
   readonly #table: ClusterTable<StoredVersion>
@@ -52,6 +55,10 @@ export class SchemaVersions {
   readonly #versions = new Map<number, SchemaVersion>()
   readonly #bySubject = new Map<string, SchemaVersion[]>()
   readonly #byId = new Map<number, SchemaVersion[]>()
+  readonly #types = new Set<SchemaType>()
+  /** What each entry counts towards `#bytes`, by its name. */
+  readonly #sizes = new Map<string, number>()
+  readonly #share: LoopShare
   #serialMax = 0
   #idMax = 0
   #bytes = 0
@@ -59,13 +66,16 @@ export class SchemaVersions {
   constructor(tables: ClusterTables, clock: Clock) {
     this.#table = tables.table('schemas', readVersion)
     this.#clock = clock
+    this.#share = new LoopShare(clock)
   }
 
-  follow(changed: () => void): Promise<void> {
-    return this.#table.follow((keys) => {
-      this.#arrange(keys)
-      changed()
-    })
+  follow(changed: (subjects: ReadonlySet<string>) => void): Promise<void> {
+    return this.#table.follow((keys) => changed(this.#arrange(keys)))
+  }
+
+  /** The languages that have occurred. */
+  get types(): ReadonlySet<SchemaType> {
+    return this.#types
   }
 
   /** The newest first, with the deleted ones. */
@@ -88,10 +98,27 @@ export class SchemaVersions {
     return this.#bySubject.get(subject)?.find((one) => one.version === version)
   }
 
-  /** Versions that have a reference to this one, with the deleted ones. */
-  referrersOf({ subject, version }: SchemaVersion): readonly SchemaVersion[] {
+  /** The first of the candidates that is the same schema. */
+  async findEqual(source: SchemaSource, candidates: Iterable<SchemaVersion>): Promise<SchemaVersion | undefined> {
+    const identity = identityOf(source)
+    let unpaused = source.schema.length
+    for (const candidate of candidates) {
+      if (candidate.type !== source.type) continue
+      unpaused += candidate.schema.length
+      if (unpaused > IDENTIFIED_AT_ONCE) {
+        await this.#share.enter()
+        unpaused = 0
+      }
+      if (candidate.identity() === identity) return candidate
+    }
+    return undefined
+  }
+
+  /** Versions that have a reference to one of these versions of a subject, with the deleted ones. */
+  referrersOf(subject: string, versions: readonly SchemaVersion[]): readonly SchemaVersion[] {
+    const numbers = new Set(versions.map(({ version }) => version))
     return [...this.#versions.values()].filter(({ references }) =>
-      references.some((to) => to.subject === subject && to.version === version),
+      references.some((to) => to.subject === subject && numbers.has(to.version)),
     )
   }
 
@@ -108,8 +135,7 @@ export class SchemaVersions {
     const { type, schema, references } = source
     if (this.#bytes + bytesOf(source) > TOTAL_BYTES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'there is no room for more schemas: delete some')
-    const identity = identityOf(source)
-    const id = given.id ?? [...this.#versions.values()].find((one) => one.identity === identity)?.id ?? this.#idMax + 1
+    const id = given.id ?? (await this.findEqual(source, this.#versions.values()))?.id ?? this.#idMax + 1
     const version = given.version ?? this.#versionMaxOf(subject) + 1
     const entry = { subject, version, id, type, schema, ...(references.length > 0 && { references }), createdMs: this.#clock.realtime() }
     if (!(await this.#table.add(String(serial), entry))) return undefined
@@ -138,21 +164,30 @@ export class SchemaVersions {
     return highest
   }
 
-  #arrange(changed: readonly string[]): void {
-    for (const key of changed) {
-      const entry = this.#table.entries.get(key)
-      if (entry === undefined || entry.schema === '') this.#versions.delete(Number(key))
-      else this.#versions.set(Number(key), versionOf(Number(key), entry))
-    }
-    this.#bytes = 0
-    for (const [key, entry] of this.#table.entries) {
-      this.#serialMax = Math.max(this.#serialMax, Number(key))
-      this.#idMax = Math.max(this.#idMax, entry.id ?? Number(key))
+  /** Updates the indexes for the changed entries, and returns the subjects affected. */
+  #arrange(changed: readonly string[]): ReadonlySet<string> {
+    const removed = new Set<SchemaVersion>()
+    const added: SchemaVersion[] = []
+    for (const key of new Set(changed)) {
+      const serial = Number(key)
+      const [before, entry] = [this.#versions.get(serial), this.#table.entries.get(key)]
+      if (before !== undefined) removed.add(before)
+      if (entry === undefined || entry.schema === '') this.#versions.delete(serial)
+      else added.push(versionOf(serial, entry))
+      this.#bytes -= this.#sizes.get(key) ?? 0
+      this.#sizes.delete(key)
+      if (entry === undefined) continue
+      this.#sizes.set(key, bytesOf(entry))
       this.#bytes += bytesOf(entry)
+      this.#serialMax = Math.max(this.#serialMax, serial)
+      this.#idMax = Math.max(this.#idMax, entry.id ?? serial)
     }
-    const newestFirst = [...this.#versions.values()].sort((a, b) => b.version - a.version)
-    groupInto(this.#bySubject, newestFirst, ({ subject }) => subject)
-    groupInto(this.#byId, newestFirst, ({ id }) => id)
+    for (const version of added) {
+      this.#versions.set(version.serial, version)
+      this.#types.add(version.type)
+    }
+    regroup(this.#byId, removed, added, ({ id }) => id)
+    return regroup(this.#bySubject, removed, added, ({ subject }) => subject)
   }
 
   /** Removes the entries of erased versions once later ones show that their numbers are taken. */
@@ -166,13 +201,22 @@ export class SchemaVersions {
   }
 }
 
-function groupInto<Key>(groups: Map<Key, SchemaVersion[]>, versions: readonly SchemaVersion[], keyOf: (one: SchemaVersion) => Key): void {
-  groups.clear()
-  for (const version of versions) {
-    const group = groups.get(keyOf(version))
-    if (group === undefined) groups.set(keyOf(version), [version])
-    else group.push(version)
+/** Replaces the affected groups, since callers may still iterate over the old ones. Returns their keys. */
+function regroup<Key>(
+  groups: Map<Key, SchemaVersion[]>,
+  removed: ReadonlySet<SchemaVersion>,
+  added: readonly SchemaVersion[],
+  keyOf: (one: SchemaVersion) => Key,
+): ReadonlySet<Key> {
+  const keys = new Set([...removed, ...added].map(keyOf))
+  for (const key of keys) groups.set(key, groups.get(key)?.filter((one) => !removed.has(one)) ?? [])
+  for (const version of added) groups.get(keyOf(version))?.push(version)
+  for (const key of keys) {
+    const group = groups.get(key) ?? []
+    if (group.length === 0) groups.delete(key)
+    else group.sort((a, b) => b.version - a.version || a.serial - b.serial)
   }
+  return keys
 }
 
 const bytesOf = ({ schema, references = [] }: Pick<StoredVersion, 'schema' | 'references'>): number =>
@@ -181,7 +225,8 @@ const bytesOf = ({ schema, references = [] }: Pick<StoredVersion, 'schema' | 're
 function versionOf(serial: number, entry: StoredVersion): SchemaVersion {
   const { subject, version, id = serial, type, schema, references = [], createdMs, isDeleted = false } = entry
   const source = { type, schema, references }
-  return { ...source, serial, subject, version, id, identity: identityOf(source), createdMs, isDeleted }
+  let identity: string | undefined
+  return { ...source, serial, subject, version, id, createdMs, isDeleted, identity: () => (identity ??= identityOf(source)) }
 }
 
 function readVersion(value: unknown): StoredVersion | undefined {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about the schemas of payloads. Administrators create them: the libraries that read schemas make programs of them.
+// Routes about the schemas of payloads. Administrators create them.
 import { z } from 'zod'
 import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/section/payload-schema'
 import { PlatformError } from '#base/error'
@@ -62,7 +62,12 @@ function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly Ap
   return [
     route(
       { ...common, path: '/schemas', summary: 'List schemas of payloads', query: z.object(FIRST_QUERY), reply: listOf(SUMMARY) },
-      async ({ query: { limit } }) => firstOf([...registry.subjects.values()], limit, (subject) => summaryOf(subject, registry, guards)),
+      async ({ query: { limit } }) =>
+        firstOf(
+          [...registry.subjects.values()].sort((a, b) => (a.name < b.name ? -1 : 1)),
+          limit,
+          (subject) => summaryOf(subject, registry, guards),
+        ),
     ),
     route(
       {
@@ -186,6 +191,7 @@ const checkRoute = (registry: SchemaRegistry): ApiRoute =>
     async ({ params: { name }, body: { payload, payloadEncoding } }) => {
       subjectOf(registry, name)
       const bytes = Buffer.from(payload, payloadEncoding === 'base64' ? 'base64' : 'utf8')
+      await registry.prepare(name)
       const problem = registry.obstacleOf(name) ?? registry.check(name, bytes, 0, bytes.length)?.problem
       return problem === undefined ? { fits: true } : { fits: false, problem }
     },

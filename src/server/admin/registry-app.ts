@@ -17,7 +17,7 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 }
 
-/** Libraries make programs of schemas, so handing one in takes the role that the admin API asks for. */
+/** A new version widens what topics accept, so registering one takes the role that the admin API asks for. */
 const ROLE_OF: Readonly<Record<RegistryAction, Role>> = { read: 'viewer', register: 'admin', administer: 'admin' }
 const OPEN_ACTIONS: Readonly<Record<RegistryOpening, readonly RegistryAction[]>> = {
   none: [],

@@ -126,6 +126,18 @@ test('the schema registry', async (context) => {
     assert.deepEqual([again['version'], again['id']], [1, Number(id) + 1])
   })
 
+  await context.test('a Protobuf text is served as a descriptor on request', async () => {
+    const body = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message R { int64 a = 1; }' }
+    const { id } = await ask('POST /subjects/text/versions', body)
+    assert.equal((await ask(`GET /schemas/ids/${id}`))['schema'], body.schema)
+    const answers = [
+      await ask(`GET /schemas/ids/${id}?format=serialized`),
+      await ask('GET /subjects/text/versions/latest?format=serialized'),
+      await ask('POST /subjects/text?format=serialized', body),
+    ]
+    for (const { schema } of answers) assert.equal(schema, 'CgdkZWZhdWx0IhEKAVISDAoBYRgBIAEoA1IBYWIGcHJvdG8z')
+  })
+
   await context.test('schemas are imported with their ids, and none is added in read-only mode', async () => {
     const body = { schemaType: 'PROTOBUF', schema: DESCRIPTOR, id: 100_001, version: 7 }
     assert.equal(await codeOf('POST /subjects/moved/versions', body), 42205)

@@ -24,7 +24,7 @@ const reading = protobuf.parse(PROTO).root.lookupType('Reading')
 const VALUE = { temp: 21.5 }
 const PAYLOADS = {
   json: Buffer.from(JSON.stringify(VALUE)),
-  avro: avsc.Type.forSchema(AVRO).toBuffer(VALUE),
+  avro: avsc.Type.forSchema(AVRO as avsc.Schema).toBuffer(VALUE),
   protobuf: Buffer.from(reading.encode(reading.create(VALUE)).finish()),
 } as const
 const MISFIT = Buffer.from('21.5 degrees')

@@ -7,158 +7,75 @@
 //   union := long index, value        enum := long index        record := its fields
 import { PayloadReader } from '../payload-reader.ts'
 import { DEPTH_MAX } from '../schema-language.ts'
-import { isUtf8 } from '../utf8.ts'
-
-/** Part of a schema. */
-export interface AvroNode {
-  /** Whether a value of it is next. It is passed over. */
-  pass(reader: AvroReader): boolean
-}
-
-/** Values in one payload. Some take no bytes. */
-const VALUES_MAX = 5_000_000
+import type { AvroRecord, AvroType } from './avro-types.ts'
 
 export class AvroReader extends PayloadReader {
-  readonly end: number
-  #values = 0
-  #depth = 0
-
-  constructor(bytes: Buffer, start: number, end: number) {
-    super(bytes, start)
-    this.end = end
+  /** Whether a value of this type is next. Skips over it. */
+  value(type: AvroType, depth = 0): boolean {
+    // Some values take no bytes, so the payload's length does not bound their number.
+    this.budget.spend(1)
+    if (depth > DEPTH_MAX) return this.failTooDeep()
+    switch (type.kind) {
+      case 'null':
+        return true
+      case 'boolean':
+        return this.forward(1, this.end) && ((this.bytes[this.at - 1] as number) <= 1 || this.fail('a boolean is neither 0 nor 1'))
+      case 'int':
+        return this.varint(this.end) < 2 ** 32 || this.fail('a number is too large')
+      case 'long':
+        return !Number.isNaN(this.varint(this.end))
+      case 'float':
+        return this.forward(4, this.end)
+      case 'double':
+        return this.forward(8, this.end)
+      case 'fixed':
+        return this.forward(type.size, this.end)
+      case 'bytes':
+      case 'string':
+        return this.#bytes(type.kind === 'string')
+      case 'enum': {
+        const index = this.#long()
+        return (index >= 0 && index < type.symbols.size) || this.fail('an enum has no symbol of this number')
+      }
+      case 'union': {
+        const branch = type.branches[this.#long()]
+        return branch === undefined ? this.fail('a union has no branch of this number') : this.value(branch, depth)
+      }
+      case 'array':
+      case 'map':
+        return this.#blocks(type.items, type.kind === 'map', depth + 1)
+      case 'record':
+        return this.#fields(type, depth + 1)
+    }
   }
 
-  skip(count: number): boolean {
-    return this.forward(count, this.end)
-  }
-
-  /** NaN when there is none. Beyond 2^53 it is only nearly right: then it is no length and no count. */
-  long(): number {
+  /** A length, count or index; NaN if malformed. Rounded beyond 2^53, where none of them is valid. */
+  #long(): number {
     const value = this.varint(this.end)
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2
   }
 
-  /** One more value, perhaps inside of another. */
-  enter(): boolean {
-    this.#depth++
-    if (++this.#values <= VALUES_MAX && this.#depth <= DEPTH_MAX) return true
-    return this.#depth > DEPTH_MAX ? this.failLarge() : this.failLarge('it has too many values')
+  #bytes(isText: boolean): boolean {
+    const length = this.#long()
+    const start = this.at
+    if (!(length >= 0)) return this.fail('a length is negative')
+    return this.forward(length, this.end) && (!isText || this.isTextFrom(start))
   }
 
-  leave(): void {
-    this.#depth--
-  }
-}
-
-export class FixedNode implements AvroNode {
-  readonly #size: number
-
-  /** 0 for null. */
-  constructor(size: number) {
-    this.#size = size
-  }
-
-  pass(reader: AvroReader): boolean {
-    return reader.skip(this.#size)
-  }
-}
-
-export const BOOLEAN_NODE: AvroNode = {
-  pass: (reader) => {
-    const value = reader.bytes[reader.at]
-    return reader.skip(1) && ((value as number) <= 1 || reader.fail('a boolean is neither 0 nor 1'))
-  },
-}
-
-export class NumberNode implements AvroNode {
-  readonly #max: number
-
-  constructor(bits: 32 | 64) {
-    this.#max = 2 ** (bits - 1)
-  }
-
-  pass(reader: AvroReader): boolean {
-    const value = reader.long()
-    if (value >= -this.#max && value <= this.#max) return true
-    return reader.fail('a number is too large')
-  }
-}
-
-export class BytesNode implements AvroNode {
-  readonly #isText: boolean
-
-  constructor(isText: boolean) {
-    this.#isText = isText
-  }
-
-  pass(reader: AvroReader): boolean {
-    const length = reader.long()
-    const start = reader.at
-    if (!(length >= 0)) return reader.fail('a length is negative')
-    if (!reader.skip(length)) return false
-    return !this.#isText || isUtf8(reader.bytes, start, reader.at) || reader.fail('a string is not in UTF-8')
-  }
-}
-
-export class EnumNode implements AvroNode {
-  readonly #count: number
-
-  constructor(count: number) {
-    this.#count = count
-  }
-
-  pass(reader: AvroReader): boolean {
-    const index = reader.long()
-    return (index >= 0 && index < this.#count) || reader.fail('an enum has no symbol of this number')
-  }
-}
-
-export class UnionNode implements AvroNode {
-  readonly branches: AvroNode[] = []
-
-  pass(reader: AvroReader): boolean {
-    const branch = this.branches[reader.long()]
-    if (branch === undefined) return reader.fail('a union has no branch of this number')
-    return branch.pass(reader)
-  }
-}
-
-export class RecordNode implements AvroNode {
-  readonly fields: { readonly name: string; readonly node: AvroNode }[] = []
-
-  pass(reader: AvroReader): boolean {
-    if (!reader.enter()) return false
-    for (const { name, node } of this.fields) {
-      if (node.pass(reader)) continue
-      reader.place.unshift(name)
-      return false
+  #blocks(items: AvroType, hasKeys: boolean, depth: number): boolean {
+    for (let count = this.#long(); count !== 0; count = this.#long()) {
+      if (Number.isNaN(count) || (count < 0 && Number.isNaN(this.#long()))) return false
+      for (let left = Math.abs(count); left > 0; left--) if ((hasKeys && !this.#bytes(true)) || !this.value(items, depth)) return false
     }
-    reader.leave()
     return true
   }
-}
 
-const TEXT_NODE = new BytesNode(true)
-
-/** An array, or a map, whose items have names. */
-export class ItemsNode implements AvroNode {
-  readonly #isMap: boolean
-  item: AvroNode = BOOLEAN_NODE
-
-  constructor(isMap: boolean) {
-    this.#isMap = isMap
-  }
-
-  pass(reader: AvroReader): boolean {
-    for (;;) {
-      const count = reader.long()
-      if (Number.isNaN(count)) return false
-      if (count === 0) return true
-      if (count < 0) reader.long()
-      for (let left = Math.abs(count); left > 0; left--) {
-        if (!reader.enter() || (this.#isMap && !TEXT_NODE.pass(reader)) || !this.item.pass(reader)) return false
-        reader.leave()
-      }
+  #fields({ fields }: AvroRecord, depth: number): boolean {
+    for (const { name, type } of fields.values()) {
+      if (this.value(type, depth)) continue
+      this.place.unshift(name)
+      return false
     }
+    return true
   }
 }

@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether a later JSON Schema takes all that an earlier one took. That can't be decided for all schemas; what is not known here counts as an obstacle when it has changed.
 // One exception, since everybody adds properties: a payload of before may have had a property of the same name that meant something else.
+import { stringifyValue } from '#base/value/json'
+import { canonicalJson, ValueSet } from '../canonical-json.ts'
+import { compareNumbers, costOf, isInteger, isJsonNumber } from '../decimal.ts'
+import { demandComparableDepth, type WorkBudget } from '../work-budget.ts'
+import { typeOf } from './assertions.ts'
+import { pointerSegments } from './schema-index.ts'
 
-export type JsonObject = Readonly<Record<string, unknown>>
+type JsonObject = Readonly<Record<string, unknown>>
 
 /** Bounds that may only fall. */
 const LOWER: readonly string[] = ['minimum', 'exclusiveMinimum', 'minLength', 'minItems', 'minProperties', 'minContains']
@@ -10,66 +16,67 @@ const LOWER: readonly string[] = ['minimum', 'exclusiveMinimum', 'minLength', 'm
 const UPPER: readonly string[] = ['maximum', 'exclusiveMaximum', 'maxLength', 'maxItems', 'maxProperties', 'maxContains']
 /** They say nothing about payloads, or stand for others. */
 const SILENT: readonly string[] = [
-  ...['$id', '$schema', '$comment', '$anchor', '$defs', 'definitions', 'title', 'description', 'default', 'examples', 'deprecated'],
+  ...['id', '$id', '$schema', '$comment', '$anchor', '$defs', 'definitions', 'title', 'description', 'default', 'examples', 'deprecated'],
   ...['readOnly', 'writeOnly', 'contentEncoding', 'contentMediaType', 'contentSchema'],
 ]
 
-/** Of parts with parts. */
-const COMPARISONS_MAX = 100_000
-
-/** The first thing that the later schema refuses and the earlier one took; undefined when there is none. */
-export const obstacleBetween = (earlier: JsonObject, later: JsonObject): string | undefined =>
-  new Comparison(earlier, later).compare(earlier, later, '')
+/** The first thing that the later schema refuses and the earlier one took; undefined when there is none. Throws LimitExceeded. */
+export const obstacleBetween = (earlier: JsonObject, later: JsonObject, budget: WorkBudget): string | undefined =>
+  new Comparison(earlier, later, budget).compare(earlier, later, '')
 
 class Comparison {
   readonly #earlierRoot: JsonObject
   readonly #laterRoot: JsonObject
   /** Schemas may contain themselves: pairs that are being compared. */
   readonly #open = new Map<unknown, Set<unknown>>()
-  #comparisons = 0
+  readonly #texts = new Map<unknown, string>()
+  readonly #budget: WorkBudget
+  #depth = 0
 
-  constructor(earlierRoot: JsonObject, laterRoot: JsonObject) {
+  constructor(earlierRoot: JsonObject, laterRoot: JsonObject, budget: WorkBudget) {
+    this.#budget = budget
     this.#earlierRoot = earlierRoot
     this.#laterRoot = laterRoot
   }
 
   compare(earlierGiven: unknown, laterGiven: unknown, place: string): string | undefined {
-    const earlier = resolve(earlierGiven, this.#earlierRoot)
-    const later = resolve(laterGiven, this.#laterRoot)
+    const earlier = resolve(earlierGiven, this.#earlierRoot, this.#budget)
+    const later = resolve(laterGiven, this.#laterRoot, this.#budget)
     if (later === true || later === undefined || earlier === false) return undefined
     if (later === false) return `${nameOf(place)} is not allowed any more`
     const before = earlier === true || earlier === undefined ? {} : (earlier as JsonObject)
     const pairs = this.#open.get(before) ?? new Set()
     if (pairs.has(later)) return undefined
-    if (++this.#comparisons > COMPARISONS_MAX) return 'the schemas are too large to be compared'
+    demandComparableDepth(++this.#depth)
     this.#open.set(before, pairs.add(later))
     try {
-      for (const [keyword, value] of Object.entries(later as JsonObject)) {
+      for (const [keyword, value] of this.#entriesOf(later as JsonObject)) {
         const problem = this.#compareKeyword(keyword, before, later as JsonObject, value, place)
         if (problem !== undefined) return problem
       }
       return undefined
     } finally {
       pairs.delete(later)
+      this.#depth--
     }
   }
 
   #compareKeyword(keyword: string, earlier: JsonObject, later: JsonObject, value: unknown, place: string): string | undefined {
     const before = earlier[keyword]
-    if (SILENT.includes(keyword) || (isSame(before, value) && !refersTo(value))) return undefined
+    if (SILENT.includes(keyword) || this.#isUnchanged(before, value)) return undefined
     const where = nameOf(place)
-    if (LOWER.includes(keyword)) return isNumber(before) && before >= Number(value) ? undefined : `${where}: ${keyword} has grown`
-    if (UPPER.includes(keyword)) return isNumber(before) && before <= Number(value) ? undefined : `${where}: ${keyword} has shrunk`
+    if (LOWER.includes(keyword)) return this.#isWider(before, value, -1) ? undefined : `${where}: ${keyword} has grown`
+    if (UPPER.includes(keyword)) return this.#isWider(before, value, 1) ? undefined : `${where}: ${keyword} has shrunk`
     switch (keyword) {
       case 'type':
-        return compareTypes(earlier, value, where)
+        return compareTypes(earlier, value, where, this.#budget)
       case 'required': {
-        const added = listOf(value).find((name) => !listOf(before).includes(name))
+        const added = firstMissing(listOf(value), listOf(before), this.#budget)
         return added === undefined ? undefined : `${nameOf(join(place, String(added)))} has become required`
       }
       case 'enum':
       case 'const':
-        return compareValues(earlier, later, where)
+        return compareValues(earlier, later, where, this.#budget)
       case 'properties':
         return this.#compareProperties(earlier, value as JsonObject, place)
       case 'additionalProperties':
@@ -91,9 +98,34 @@ class Comparison {
     }
   }
 
+  #entriesOf(object: JsonObject): readonly (readonly [string, unknown])[] {
+    const entries = Object.entries(object)
+    this.#budget.spend(10 + 20 * entries.length)
+    return entries
+  }
+
+  /** Equal text may still mean something else if it has a reference, whose target may have changed. */
+  #isUnchanged(before: unknown, now: unknown): boolean {
+    if (before === undefined) return false
+    const text = this.#textOf(now)
+    this.#budget.spend(5 + (text.length >> 3))
+    return text === this.#textOf(before) && !text.includes('"$ref"')
+  }
+
+  #textOf(value: unknown): string {
+    const text = this.#texts.get(value) ?? canonicalJson(value, this.#budget)
+    this.#texts.set(value, text)
+    return text
+  }
+
+  /** In draft 4 `exclusiveMinimum` and `exclusiveMaximum` are booleans, and false excludes nothing. */
+  #isWider(before: unknown, now: unknown, direction: 1 | -1): boolean {
+    return now === false || (isJsonNumber(before) && isJsonNumber(now) && direction * compareNumbers(now, before, this.#budget) >= 0)
+  }
+
   #compareProperties(earlier: JsonObject, properties: JsonObject, place: string): string | undefined {
     const before = (earlier['properties'] ?? {}) as JsonObject
-    for (const [name, schema] of Object.entries(properties)) {
+    for (const [name, schema] of this.#entriesOf(properties)) {
       const problem = Object.hasOwn(before, name) ? this.compare(before[name], schema, join(place, name)) : undefined
       if (problem !== undefined) return problem
     }
@@ -103,7 +135,7 @@ class Comparison {
   /** Properties that the later schema does not name. */
   #compareOthers(earlier: JsonObject, later: JsonObject, place: string): string | undefined {
     const now = (later['properties'] ?? {}) as JsonObject
-    const gone = Object.entries((earlier['properties'] ?? {}) as JsonObject).filter(([name]) => !Object.hasOwn(now, name))
+    const gone = this.#entriesOf((earlier['properties'] ?? {}) as JsonObject).filter(([name]) => !Object.hasOwn(now, name))
     for (const [name, schema] of gone) {
       const problem = this.compare(schema, later['additionalProperties'], join(place, name))
       if (problem !== undefined) return problem
@@ -128,48 +160,54 @@ class Comparison {
   }
 }
 
-function compareTypes(earlier: JsonObject, now: unknown, where: string): string | undefined {
+function compareTypes(earlier: JsonObject, now: unknown, where: string, budget: WorkBudget): string | undefined {
   const types = listOf(now)
-  const before = earlier['type'] === undefined ? listOf(earlier['enum'] ?? earlier['const']).map(typeOf) : listOf(earlier['type'])
+  const before =
+    earlier['type'] === undefined
+      ? listOf(earlier['enum'] ?? earlier['const']).map((value) => narrowestType(value, budget))
+      : listOf(earlier['type'])
+  budget.spend(before.length * types.length)
   if (before.length === 0) return `${where} had any type`
   const lost = before.find((type) => !types.includes(type) && !(type === 'integer' && types.includes('number')))
   return lost === undefined ? undefined : `${where} can't be of type ${lost} any more`
 }
 
-function compareValues(earlier: JsonObject, later: JsonObject, where: string): string | undefined {
+function compareValues(earlier: JsonObject, later: JsonObject, where: string, budget: WorkBudget): string | undefined {
   const valuesOf = (schema: JsonObject): readonly unknown[] | undefined =>
     schema['const'] === undefined ? (schema['enum'] as readonly unknown[] | undefined) : [schema['const']]
   const [before, now] = [valuesOf(earlier), valuesOf(later) ?? []]
   if (before === undefined) return `${where} had any value`
-  const lost = before.find((value) => !now.some((other) => isSame(value, other)))
-  return lost === undefined ? undefined : `${where} can't be ${JSON.stringify(lost)} any more`
+  const lost = firstMissing(before, now, budget)
+  return lost === undefined ? undefined : `${where} can't be ${stringifyValue(lost)} any more`
 }
 
 /** Follows references within the schema. What can't be followed stays as it is, and counts when it differs. */
-function resolve(schema: unknown, root: JsonObject): unknown {
+function resolve(schema: unknown, root: JsonObject, budget: WorkBudget): unknown {
+  budget.spend(5)
   let found = schema
   for (let steps = 0; steps < 10; steps++) {
     const reference = typeof found === 'object' && found !== null ? (found as JsonObject)['$ref'] : undefined
     if (typeof reference !== 'string' || !reference.startsWith('#')) return found
     let target: unknown = root
-    for (const name of reference.slice(1).split('/').slice(1))
-      target = (target as JsonObject | undefined)?.[decodeURIComponent(name).replaceAll('~1', '/').replaceAll('~0', '~')]
+    budget.spend(20 + 5 * reference.length)
+    for (const name of pointerSegments(reference.slice(1))) target = (target as JsonObject | undefined)?.[name]
     if (target === undefined) return found
     found = target
   }
   return found
 }
 
-const typeOf = (value: unknown): string => {
-  if (value === null) return 'null'
-  if (Array.isArray(value)) return 'array'
-  return Number.isInteger(value) ? 'integer' : typeof value
+function firstMissing(wanted: readonly unknown[], available: readonly unknown[], budget: WorkBudget): unknown {
+  const set = new ValueSet(available, budget)
+  return wanted.find((value) => !set.has(value, budget))
 }
 
-const isNumber = (value: unknown): value is number => typeof value === 'number'
+function narrowestType(value: unknown, budget: WorkBudget): string {
+  if (!isJsonNumber(value)) return typeOf(value)
+  budget.spend(costOf(value))
+  return isInteger(value) ? 'integer' : 'number'
+}
+
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : value === undefined ? [] : [value])
-const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
-/** The same words may mean something else when what they refer to has changed. */
-const refersTo = (value: unknown): boolean => JSON.stringify(value)?.includes('"$ref"') ?? false
 const join = (place: string, name: string): string => (place === '' ? name : `${place}.${name}`)
 const nameOf = (place: string): string => (place === '' ? 'the payload' : place)

@@ -5,7 +5,6 @@
 //   value := varint | 8 bytes | varint length, bytes | group | 4 bytes
 import { PayloadReader } from '../payload-reader.ts'
 import { DEPTH_MAX } from '../schema-language.ts'
-import { isUtf8 } from '../utf8.ts'
 import { type FieldShape, type MessageShape, WIRE } from './message-shape.ts'
 
 /** Field numbers have 29 bits. */
@@ -18,13 +17,15 @@ export class MessageReader extends PayloadReader {
 
   /** Whether a message of this shape fills the bytes up to `end`, or up to the end of the group `group`. */
   message(shape: MessageShape, end: number, group = 0): boolean {
-    if (++this.#depth > DEPTH_MAX) return this.failLarge()
+    if (++this.#depth > DEPTH_MAX) return this.failTooDeep()
+    this.budget.spend(1 + 8 * shape.required.length)
     const missing = shape.required.length === 0 ? undefined : new Set(shape.required)
     for (;;) {
       if (this.at === end) {
         if (group !== 0) return this.fail('a group does not end')
         break
       }
+      this.budget.spend(2)
       const tag = this.varint(end)
       if (Number.isNaN(tag)) return false
       const [id, wire] = [Math.floor(tag / 8), tag % 8]
@@ -65,11 +66,12 @@ export class MessageReader extends PayloadReader {
     if (field.message !== undefined) return this.message(field.message, valueEnd)
     const start = this.at
     this.at = valueEnd
-    return !field.isText || isUtf8(this.bytes, start, valueEnd) || this.fail('a string is not in UTF-8')
+    return !field.isText || this.isTextFrom(start)
   }
 
   /** Passes over a value of which only the wire type is known. */
   #skip(id: number, wire: number, end: number): boolean {
+    this.budget.spend(1)
     switch (wire) {
       case WIRE.varint:
         return !Number.isNaN(this.varint(end))
@@ -103,4 +105,4 @@ export class MessageReader extends PayloadReader {
   }
 }
 
-const UNKNOWN: MessageShape = Object.freeze({ name: '', fields: new Map(), required: [] })
+const UNKNOWN: MessageShape = Object.freeze({ name: '', fields: new Map(), required: [], nested: [] })

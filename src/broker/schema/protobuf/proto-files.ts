@@ -1,70 +1,71 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a .proto file and those that it imports. A file is its text, or a FileDescriptorProto in base64, as the serializers for Kafka of most languages send it.
-import type protobufjs from 'protobufjs'
-import type { NamespaceBase, ReflectionObject, Root } from 'protobufjs'
-import type { UsedSchema } from '../schema-language.ts'
+import type { Type } from 'protobufjs'
+import { type Compilation, type UsedSchema, WEIGHT } from '../schema-language.ts'
+import type { FileDescriptor } from './descriptor.ts'
+import { parseProto } from './proto-parser.ts'
 
-/** What is needed of a file once its types are in the root. */
-interface ProtoFile {
-  readonly package: string | undefined
-  readonly imports: readonly string[] | undefined
-}
+/** Valid text always has a character that base64 lacks. A descriptor begins with the tag of its name, package, import, message or enum. */
+const DESCRIPTOR = /^[CEGIK][g-v][A-Za-z0-9+/]+=*$/
+/** The name that Confluent's registry gives to a file that was registered as text. */
+const FILE_NAME = 'default'
 
-export interface ProtobufLibrary {
-  readonly protobuf: typeof protobufjs
-  /** Adds the types of a FileDescriptorProto to `root`, and resolves no names: they may be of files that follow. */
-  addDescriptor(bytes: Buffer, root: Root): ProtoFile
-}
+const WRAPPED = ['Double', 'Float', 'Int64', 'UInt64', 'Int32', 'UInt32', 'Bool', 'String', 'Bytes']
+/** Files that can be imported without a reference. */
+const WELL_KNOWN: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    any: 'message Any { string type_url = 1; bytes value = 2; }',
+    duration: 'message Duration { int64 seconds = 1; int32 nanos = 2; }',
+    empty: 'message Empty {}',
+    field_mask: 'message FieldMask { repeated string paths = 1; }',
+    struct: `message Struct { map<string, Value> fields = 1; } message ListValue { repeated Value values = 1; } enum NullValue { NULL_VALUE = 0; }
+      message Value { oneof kind { NullValue null_value = 1; double number_value = 2; string string_value = 3; bool bool_value = 4;
+        Struct struct_value = 5; ListValue list_value = 6; } }`,
+    timestamp: 'message Timestamp { int64 seconds = 1; int32 nanos = 2; }',
+    wrappers: WRAPPED.map((type) => `message ${type}Value { ${type.toLowerCase()} value = 1; }`).join(' '),
+  }).map(([name, body]) => [`google/protobuf/${name}.proto`, `syntax = "proto3"; package google.protobuf; ${body}`]),
+)
 
-interface FileDescriptor {
-  readonly package: string
-  readonly syntax: string
-  readonly dependency: readonly string[]
-  readonly messageType: readonly object[]
-  readonly enumType: readonly object[]
-}
+export class ProtoFiles {
+  /** FileDescriptorProto. */
+  readonly #codec: Type
 
-/** What the extension for descriptors adds to the classes of the library. */
-type Described = Readonly<Record<'Type' | 'Enum', { fromDescriptor(descriptor: object, edition: string): ReflectionObject }>>
-
-/** It begins with the name of the file: the byte 0x0a. */
-const DESCRIPTOR = /^C[g-v][A-Za-z0-9+/]+=*$/
-
-export async function loadLibrary(): Promise<ProtobufLibrary> {
-  const [{ default: protobuf }, { default: descriptors }] = await Promise.all([
-    import('protobufjs'),
-    import('protobufjs/ext/descriptor/index.js'),
-  ])
-  const { Type, Enum } = protobuf as unknown as Described
-  return {
-    protobuf,
-    addDescriptor: (bytes, root) => {
-      const file = descriptors.FileDescriptorProto.decode(bytes) as unknown as FileDescriptor
-      const edition = file.syntax === 'editions' ? '2023' : file.syntax || 'proto2'
-      const place = file.package === '' ? root : root.define(file.package)
-      for (const message of file.messageType) place.add(Type.fromDescriptor(message, edition))
-      for (const values of file.enumType) place.add(Enum.fromDescriptor(values, edition))
-      return { package: file.package || undefined, imports: file.dependency }
-    },
+  private constructor(codec: Type) {
+    this.#codec = codec
   }
-}
 
-/** What the file itself declares, in its order, with all names resolved. Throws when it is no such file. */
-export function readProto(library: ProtobufLibrary, text: string, used: readonly UsedSchema[]): readonly ReflectionObject[] {
-  const { protobuf } = library
-  const root = new protobuf.Root()
-  const read = (source: string): ProtoFile =>
-    DESCRIPTOR.test(source) ? library.addDescriptor(Buffer.from(source, 'base64'), root) : protobuf.parse(source, root, { keepCase: true })
-  const { package: path, imports } = read(text)
-  const declared = [...(path === undefined ? root : (root.lookup(path) as NamespaceBase)).nestedArray]
-  const files = new Set(imports)
-  for (const file of files) {
-    const source = used.find(({ name }) => name === file)?.text
-    const known = protobuf.common.get(file)?.nested
-    if (source !== undefined) for (const further of read(source).imports ?? []) files.add(further)
-    else if (known !== undefined) root.addJSON(known)
-    else throw new Error(`'${file}' can't be imported: put its messages into this schema, or name it as a reference`)
+  static async load(): Promise<ProtoFiles> {
+    const { default: descriptors } = await import('protobufjs/ext/descriptor/index.js')
+    return new ProtoFiles(descriptors.FileDescriptorProto)
   }
-  root.resolveAll()
-  return declared
+
+  /** The file, followed by all that it imports directly or indirectly. */
+  *read(text: string, used: readonly UsedSchema[]): Compilation<readonly [FileDescriptor, ...FileDescriptor[]]> {
+    const main = yield* this.#parse(text)
+    const imported: FileDescriptor[] = []
+    const names = new Set(main.dependency)
+    for (const name of names) {
+      const source = used.find((other) => other.name === name)?.text ?? WELL_KNOWN.get(name)
+      if (source === undefined) throw new Error(`'${name}' can't be imported: put its messages into this schema, or name it as a reference`)
+      const file = yield* this.#parse(source)
+      imported.push(file)
+      for (const further of file.dependency) names.add(further)
+    }
+    return [main, ...imported]
+  }
+
+  /** The descriptor in base64. `file` was read from `text`, and has been linked. */
+  serialize(text: string, file: FileDescriptor): string {
+    if (DESCRIPTOR.test(text)) return text
+    const named = { ...file, name: FILE_NAME }
+    // Only editions have enum values by name, which need the slow conversion.
+    const message = file.edition === undefined ? named : this.#codec.fromObject(named)
+    return Buffer.from(this.#codec.encode(message).finish()).toString('base64')
+  }
+
+  *#parse(text: string): Compilation<FileDescriptor> {
+    const file = DESCRIPTOR.test(text) ? (this.#codec.decode(Buffer.from(text, 'base64')) as unknown as FileDescriptor) : parseProto(text)
+    yield WEIGHT.character * text.length
+    return file
+  }
 }

@@ -25,7 +25,8 @@ test('rules become settings, in their order', () => {
 })
 
 test('a regex that is invalid, or could take forever, refuses the start', () => {
-  for (const regex of ['(', '(a)\\1', '(?=a)b', '(a*)*']) assert.deepEqual(problems(rewrite(regex, 'b')), ['mqtt.rewrite[0].regex'], regex)
+  for (const regex of ['(', '(a)\\1', '(?=a)b', '(a{100}){100}'])
+    assert.deepEqual(problems(rewrite(regex, 'b')), ['mqtt.rewrite[0].regex'], regex)
 })
 
 test('a template that names a group which is not there, or makes a wildcard of a topic, refuses the start', () => {

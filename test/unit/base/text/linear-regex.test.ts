@@ -86,3 +86,9 @@ test('classes, escapes and counts have the meaning that JavaScript gives them', 
     for (const text of texts) assert.equal(actual.test(text), expected.test(text), `${source} on ${JSON.stringify(text)}`)
   }
 })
+
+test('a long repetition costs per character only where its matches can overlap', () => {
+  assert.ok(compiled('^[a-z]{1,255}$').cost(1000) < 10_000)
+  for (const source of ['[a-z]{255}$', '^.*[a-z]{255}', '^a|[a-z]{255}', '^{0}[a-z]{255}'])
+    assert.ok(compiled(source).cost(1000) > 255_000, source)
+})

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import avsc from 'avsc'
 import { AVRO } from '../../../../src/broker/schema/avro/avro-schema.ts'
-import type { Misfit } from '../../../../src/broker/schema/schema-language.ts'
+import { compilerOf, times } from './languages.ts'
 
-const compile = await AVRO.load()
+const compile = await compilerOf(AVRO)
 
 const READING = {
   type: 'record',
@@ -34,13 +34,10 @@ const VALUE = {
   ok: true,
 }
 
-function check(schema: unknown, payload: Buffer): Misfit | undefined {
-  const bytes = Buffer.concat([Buffer.from('before'), payload, Buffer.from('behind')])
-  return compile(JSON.stringify(schema)).check(bytes, 6, bytes.length - 6)
-}
+const check = (schema: unknown, payload: Buffer) => compile(JSON.stringify(schema)).check(payload)
 
 test('what the library of Avro writes fits', () => {
-  const type = avsc.Type.forSchema(READING)
+  const type = avsc.Type.forSchema(READING as avsc.Schema)
   const payload = type.toBuffer(VALUE)
   assert.equal(check(READING, payload), undefined)
   assert.equal(check(READING, type.toBuffer({ ...VALUE, next: { ...VALUE, next: VALUE } })), undefined)
@@ -82,4 +79,72 @@ test('a later schema reads what an earlier one has written, or says why not', ()
 test('what is no schema is refused', () => {
   for (const text of ['', 'record', '{"type": "recrd"}', '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "S"}]}'])
     assert.throws(() => compile(text), Error)
+})
+
+test('integers and their defaults have exactly 32 or 64 bits', () => {
+  const fits = (type: string, hex: string): boolean => check(type, Buffer.from(hex, 'hex')) === undefined
+  assert.deepEqual([fits('int', 'feffffff0f'), fits('int', 'ffffffff0f'), fits('int', '8080808010')], [true, true, false])
+  assert.deepEqual([fits('long', 'ffffffffffffffffff01'), fits('long', '80808080808080808002')], [true, false])
+  const withDefault = (value: string) => compile(`{"type":"record","name":"R","fields":[{"name":"a","type":"long","default":${value}}]}`)
+  for (const value of ['9223372036854775807', '-9223372036854775808']) assert.equal(withDefault(value).check(Buffer.of(0)), undefined)
+  assert.throws(() => withDefault('9223372036854775808'), /invalid default of field a: 9223372036854775808/)
+})
+
+test('a type that doubles at every level is neither expanded nor walked to its end', () => {
+  let type: object = { type: 'record', name: 'R0', fields: [] }
+  for (let level = 1; level < 32; level++) {
+    const fields = [type, `R${level - 1}`].map((inner, at) => ({ name: `f${at}`, type: inner, default: {} }))
+    type = { type: 'record', name: `R${level}`, fields }
+  }
+  const schema = compile(JSON.stringify(type))
+  assert.equal(schema.obstacleFor(schema), undefined)
+  assert.match(schema.check('')?.problem ?? '', /the limit is 50000 steps/)
+  const wide = compile(JSON.stringify(times(1400, (at) => ({ type: 'record', name: `R${at}`, fields: [] }))))
+  assert.equal(wide.obstacleFor(wide), undefined)
+})
+
+test('validity and compatibility agree with avsc', () => {
+  const record = (field: object, rest: object = {}) => ({ type: 'record', name: 'R', fields: [{ name: 'a', ...field }], ...rest })
+  const types = [
+    ...['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string', ['null', 'int'], ['long', 'null'], [], ['int', 'int']],
+    ...['int', 'long'].flatMap((inner) => [
+      { type: 'array', items: inner },
+      { type: 'map', values: inner },
+    ]),
+    ...[1, 2, -1].map((size) => ({ type: 'fixed', name: 'F', size })),
+    ...[{}, { default: 'a' }, { default: 'z' }, { symbols: ['a', 'b'] }, { symbols: ['a', 'a'] }].map((rest) => ({
+      type: 'enum',
+      name: 'E',
+      symbols: ['a'],
+      ...rest,
+    })),
+  ]
+  const records = [
+    ...[{}, { name: 'b' }, { name: 'b', aliases: ['a'] }, { name: 'b', default: 1 }, { name: '1' }].map((field) =>
+      record({ type: 'int', ...field }),
+    ),
+    ...[{ name: 'S', aliases: ['R'] }, { namespace: 'n' }, { name: 'n.R' }, { name: undefined }].map((rest) =>
+      record({ type: 'int' }, rest),
+    ),
+  ]
+  const attempt = <T>(action: () => T): T | undefined => {
+    try {
+      return action()
+    } catch {
+      return undefined
+    }
+  }
+  const parse = (schema: unknown) => {
+    const text = JSON.stringify(schema)
+    const [ours, theirs] = [attempt(() => compile(text)), attempt(() => avsc.Type.forSchema(JSON.parse(text)))]
+    assert.equal(ours === undefined, theirs === undefined, text)
+    return ours && theirs ? [{ text, ours, theirs }] : []
+  }
+  for (const type of types) for (const value of [null, true, 1, 1.5, 'a', [1], { a: 1 }]) parse(record({ type, default: value }))
+  const valid = [...types, ...records].flatMap(parse)
+  for (const writer of valid)
+    for (const reader of valid) {
+      const isReadable = attempt(() => reader.theirs.createResolver(writer.theirs)) !== undefined
+      assert.equal(writer.ours.obstacleFor(reader.ours) === undefined, isReadable, `${writer.text} as ${reader.text}`)
+    }
 })

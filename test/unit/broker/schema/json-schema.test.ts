@@ -2,15 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { JSON_SCHEMA } from '../../../../src/broker/schema/json/json-schema.ts'
-import type { CompiledSchema, Misfit } from '../../../../src/broker/schema/schema-language.ts'
+import { compilerOf, type TestedSchema, times } from './languages.ts'
 
-const compile = await JSON_SCHEMA.load()
-const schemaOf = (schema: object): CompiledSchema => compile(JSON.stringify(schema))
+const compile = await compilerOf(JSON_SCHEMA)
+const schemaOf = (schema: object): TestedSchema => compile(JSON.stringify(schema))
 
-function check(schema: CompiledSchema, payload: string | Buffer): Misfit | undefined {
-  const bytes = Buffer.concat([Buffer.from('before'), Buffer.from(payload as string), Buffer.from('behind')])
-  return schema.check(bytes, 6, bytes.length - 6)
-}
+const check = (schema: TestedSchema, payload: string | Buffer) => schema.check(payload)
 
 const READING = schemaOf({
   type: 'object',
@@ -37,9 +34,11 @@ test('what is no JSON is malformed', () => {
   assert.equal(check(schemaOf({}), '"\ufffd"'), undefined, 'the character itself is one')
 })
 
-test('schemas of drafts 6 and 7, 2019-09 and 2020-12 are known', () => {
+test('schemas of drafts 4, 6, 7, 2019-09 and 2020-12 are known', () => {
   const tuple = { items: [{ type: 'string' }] }
   for (const draft of [
+    'http://json-schema.org/draft-04/schema#',
+    'http://json-schema.org/schema#',
     'http://json-schema.org/draft-07/schema#',
     'http://json-schema.org/draft-06/schema#',
     'https://json-schema.org/draft/2019-09/schema',
@@ -47,7 +46,7 @@ test('schemas of drafts 6 and 7, 2019-09 and 2020-12 are known', () => {
     assert.equal(check(schemaOf({ $schema: draft, ...tuple }), '[1]')?.problem, '0: must be string')
   const prefix = { $schema: 'https://json-schema.org/draft/2020-12/schema', prefixItems: [{ type: 'string' }] }
   assert.equal(check(schemaOf(prefix), '[1]')?.problem, '0: must be string')
-  assert.throws(() => schemaOf({ $schema: 'http://json-schema.org/draft-04/schema#' }), /expected draft 6/)
+  assert.throws(() => schemaOf({ $schema: 'http://json-schema.org/draft-03/schema#' }), /expected draft 4/)
   assert.throws(() => schemaOf({ type: 'strng' }), /schema is invalid/)
   assert.throws(() => schemaOf({ $ref: 'https://example.org/other.json' }), /can't resolve reference/)
 })
@@ -73,7 +72,8 @@ test('a payload that would keep its check busy is refused', () => {
   assert.equal(check(doubling, nested(5))?.reason, 'mismatch')
   assert.equal(check(doubling, nested(60))?.reason, 'limit')
   const deep = check(schemaOf({ properties: { c: { $ref: '#' } } }), nested(200_000))
-  assert.deepEqual(deep, { reason: 'limit', problem: 'it is nested too deeply' })
+  assert.equal(deep?.reason, 'limit')
+  assert.match(check(schemaOf({ $ref: '#' }), '1')?.problem ?? '', /nested too deeply/)
   const distinct = JSON.stringify(Array.from({ length: 200_000 }, (_, at) => at))
   assert.equal(check(schemaOf({ uniqueItems: true }), distinct), undefined)
 })
@@ -133,4 +133,89 @@ test('comparing follows references and branches', () => {
   const branches = (...types: readonly string[]) => schemaOf({ anyOf: types.map((type) => ({ type })) })
   assert.equal(branches('string').obstacleFor(branches('number', 'string')), undefined)
   assert.equal(branches('number', 'string').obstacleFor(branches('string')), 'the payload: anyOf has lost a branch')
+})
+
+/** Each row is a schema, payloads that fit it, and payloads that do not. */
+function assertVerdicts(rows: readonly (readonly [string | object, string, string])[]): void {
+  for (const [schema, valid, invalid] of rows) {
+    const text = typeof schema === 'string' ? schema : JSON.stringify(schema)
+    for (const payload of valid.split(' ')) assert.equal(compile(text).check(payload), undefined, `${text} on ${payload}`)
+    for (const payload of invalid.split(' ')) assert.equal(compile(text).check(payload)?.reason, 'mismatch', `${text} on ${payload}`)
+  }
+}
+
+test('numbers are compared exactly', () => {
+  assertVerdicts([
+    ['{"multipleOf": 0.1}', '20.2 20.30 -0.3 0 -0 1e999999999', '20.25 0.30000000000000004 1e-999999999'],
+    ['{"multipleOf": 3}', '9007199254740993 3e400', '9007199254740992 1e400'],
+    ['{"maximum": 9223372036854775807}', '9223372036854775807 -1e400', '9223372036854775808 1e400'],
+    ['{"exclusiveMinimum": 0}', '1e-400', '0.0 -0 -1e-400'],
+    ['{"enum": [9007199254740993, [21]]}', '9007199254740993 [21.0] [2.1e1]', '9007199254740992 "9007199254740993"'],
+    ['{"type": "integer"}', '21.0 1.5e1 18446744073709551615', '9007199254740993.5 1e-400'],
+    ['{"type": "object"}', '{}', '21.0'],
+    ['{"uniqueItems": true}', '[9007199254740992,9007199254740993]', '[1,1.0] [0,-0]'],
+  ])
+  const upTo = (limit: string) => compile(`{"maximum": ${limit}}`)
+  assert.equal(upTo('9007199254740993').obstacleFor(upTo('9007199254740992')), 'the payload: maximum has shrunk')
+  assert.equal(upTo('1.0').obstacleFor(upTo('1')), undefined)
+})
+
+test('draft 4 has its own bounds, identifiers and references', () => {
+  const $schema = 'http://json-schema.org/draft-04/schema#'
+  const definitions = { a: { id: '#a', type: 'number' } }
+  assertVerdicts([
+    [{ $schema, minimum: 0, exclusiveMinimum: true, maximum: 1, exclusiveMaximum: false }, '0.5 1', '0 2'],
+    [{ $schema, id: 'urn:reading', definitions, items: { $ref: 'urn:reading#a', maximum: 0 } }, '[1]', '["1"]'],
+  ])
+  const positive = (exclusiveMinimum: boolean) => schemaOf({ $schema, id: `v-${exclusiveMinimum}`, minimum: 0, exclusiveMinimum })
+  assert.equal(positive(true).obstacleFor(positive(false)), undefined)
+  assert.equal(positive(false).obstacleFor(positive(true)), 'the payload: exclusiveMinimum has grown')
+})
+
+test('keywords that depend on others', () => {
+  const list = { $id: 'list', items: { $dynamicRef: '#item' }, $defs: { item: { $dynamicAnchor: 'item' } } }
+  assertVerdicts([
+    [
+      { anyOf: [{ properties: { a: { const: 1 } } }, { properties: { b: true } }], unevaluatedProperties: false },
+      '{"a":1,"b":1}',
+      '{"a":2}',
+    ],
+    [{ prefixItems: [true], contains: { const: 1 }, unevaluatedItems: false }, '[0,1,1]', '[0,1,2]'],
+    [{ contains: { const: 1 }, minContains: 2, maxContains: 3 }, '[1,0,1]', '[1] [1,1,1,1]'],
+    [{ $ref: 'list', $defs: { list, item: { $dynamicAnchor: 'item', type: 'string' } } }, '["a"]', '[1]'],
+    [{ type: 'string', nullable: true }, 'null "a"', '1'],
+    [{ required: ['__proto__', 'constructor'] }, '{"__proto__":1,"constructor":1}', '{}'],
+  ])
+})
+
+test('a definition is compiled once, however often it is referenced', () => {
+  const properties = (schema: object) => Object.fromEntries(times(300, (at) => [`p${at}`, schema]))
+  const schema = schemaOf({ $defs: { a: { properties: properties({ type: 'number' }) } }, properties: properties({ $ref: '#/$defs/a' }) })
+  assert.ok(schema.weight < 1024 * 1024)
+  assert.equal(check(schema, '{"p7": {"p9": "x"}}')?.problem, 'p7.p9: must be number')
+})
+
+test('every keyword pays for work that grows with the payload', () => {
+  const [text, digits] = [JSON.stringify('a'.repeat(50_000)), '7'.repeat(50_000)]
+  const members = JSON.stringify(Object.fromEntries(times(5000, (at) => [`p${at}`, 1])))
+  const cases = [
+    [{ minLength: 1 }, text],
+    [{ not: { format: 'email' } }, text],
+    [{ not: { enum: [1] } }, text],
+    [{ minimum: 0 }, digits],
+    [{ multipleOf: 7 }, digits],
+    [{ minProperties: 1 }, members],
+    [{ items: true }, JSON.stringify(times(5000, Number))],
+  ] as const
+  for (const [part, payload] of cases) {
+    assert.equal(check(schemaOf(part), payload), undefined)
+    assert.match(check(schemaOf({ allOf: times(600, () => part) }), payload)?.problem ?? '', /the limit is 2500000 steps/)
+  }
+})
+
+test('an ordinary payload of 1 MiB is within the budget', () => {
+  const properties = { id: { type: 'string', pattern: '^s-\\d+$' }, at: { format: 'date-time' }, temp: { minimum: -50, multipleOf: 0.1 } }
+  const schema = schemaOf({ items: { type: 'object', required: ['id', 'temp'], additionalProperties: false, properties } })
+  const readings = times(16_000, (at) => ({ id: `s-${at}`, at: '2026-01-31T09:30:00.000+01:00', temp: 21.5 }))
+  assert.equal(check(schema, JSON.stringify(readings)), undefined)
 })

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import protobuf from 'protobufjs'
 import { PROTOBUF } from '../../../../src/broker/schema/protobuf/protobuf-schema.ts'
-import type { Misfit } from '../../../../src/broker/schema/schema-language.ts'
+import { compilerOf, times } from './languages.ts'
 
-const compile = await PROTOBUF.load()
+const compile = await compilerOf(PROTOBUF)
 
 const READING = `
 syntax = "proto3";
@@ -26,10 +26,7 @@ message Reading {
 message Tag { bool ok = 1; }
 `
 
-function check(schema: string, payload: Buffer | Uint8Array): Misfit | undefined {
-  const bytes = Buffer.concat([Buffer.from('before'), payload, Buffer.from('behind')])
-  return compile(schema).check(bytes, 6, bytes.length - 6)
-}
+const check = (schema: string, payload: Uint8Array) => compile(schema).check(payload)
 
 const written = (schema: string, name: string, value: object): Uint8Array => {
   const root = new protobuf.Root()
@@ -97,7 +94,7 @@ test('numbers keep their types', () => {
     ['string b = 2;', 'M.b is no longer repeated'],
     ['O c = 3;', 'O.a is a string, and its number 1 was an int32'],
     ['map<string, O> d = 4;', 'O.a is a string, and its number 1 was an int32'],
-    ['map<int32, N> d = 4;', 'd.key is an int32, and its number 1 was a string'],
+    ['map<int32, N> d = 4;', 'DEntry.key is an int32, and its number 1 was a string'],
   ] as const
   for (const [fields, problem] of cases) assert.equal(before.obstacleFor(schema(fields)), problem, fields)
   const required = compile('syntax = "proto2"; message M { required int32 a = 1; required int32 z = 9; }')
@@ -109,4 +106,32 @@ test('what is no schema is refused', () => {
   assert.throws(() => compile('syntax = "proto3"; package plant;'), /it has no message/)
   assert.throws(() => compile('syntax = "proto3"; message M { N n = 1; }'), /no such Type/)
   assert.throws(() => compile('syntax = "proto3"; import "other.proto"; message M { int32 a = 1; }'), /'other.proto' can't be imported/)
+})
+
+test('64-bit integers are accepted up to their last bit', () => {
+  const schema = 'syntax = "proto3"; message M { uint64 a = 1; }'
+  assert.equal(check(schema, Buffer.from('08ffffffffffffffffff01', 'hex')), undefined)
+  assert.equal(check(schema, Buffer.from('0880808080808080808002', 'hex'))?.problem, 'a: a number has more than 64 bits')
+})
+
+test('mistakes in a file are named', () => {
+  const mistakes = [
+    ['message M { int32 a = 1; int32 b = 1; }', /duplicate field number 1/],
+    ['message M { int32 a = 1; int32 a = 2; }', /duplicate field name/],
+    ['message M {} enum M { A = 0; }', /duplicate name .M/],
+    ['message M { reserved 1 to 3; int32 a = 3; }', /reserved/],
+    ['enum E { A = 0; B = 0; }', /duplicate number/],
+    ['message M { map<float, M> a = 1; }', /illegal token 'float'/],
+    ['message M {\n int32 a = 1 }', /line 2.*expected ';'/],
+    ['message M {} /* open', /illegal token/],
+    ['message M {'.repeat(101), /deeper than 100/],
+  ] as const
+  for (const [text, message] of mistakes) assert.throws(() => compile(`syntax = "proto3"; ${text}`), message)
+  for (let end = 0; end < READING.trimEnd().length; end++)
+    assert.throws(() => compile(`${READING.slice(0, end)} {`), { name: 'Error' }, `cut at ${end}`)
+})
+
+test('versions are compared within limits', () => {
+  const chain = compile(`syntax = "proto3"; ${times(2000, (at) => `message M${at}{M${(at + 1) % 2000} a=1;}`).join('')}`)
+  assert.throws(() => chain.obstacleFor(chain), /deeper than 500 levels/)
 })

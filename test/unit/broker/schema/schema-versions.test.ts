@@ -3,29 +3,14 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { type SchemaVersion, SchemaVersions } from '../../../../src/broker/schema/schema-versions.ts'
+import { tablesWith } from './memory-tables.ts'
 
 const HOUR_MS = 3_600_000
 
 /** A node that starts on these entries, and changes them. */
 async function open(entries: Map<string, unknown>, time = { nowMs: HOUR_MS }) {
-  let follower = (_changed: readonly string[]): void => {}
-  const put = async (name: string, entry: unknown): Promise<void> => {
-    entries.set(name, entry)
-    follower([name])
-  }
-  const table: Partial<ClusterTable<unknown>> = {
-    entries,
-    put,
-    add: async (name, entry) => !entries.has(name) && (await put(name, entry)) === undefined,
-    remove: async (name) => entries.delete(name) && follower([name]) === undefined,
-    follow: async (one) => {
-      follower = one
-      one([...entries.keys()])
-    },
-  }
-  const versions = new SchemaVersions({ table: () => table } as unknown as ClusterTables, { realtime: () => time.nowMs } as Clock)
+  const versions = new SchemaVersions(tablesWith(entries), { realtime: () => time.nowMs } as Clock)
   await versions.follow(() => {})
   const add = async (subject: string, schema: string): Promise<SchemaVersion> =>
     must(await versions.add(versions.nextSerial, subject, { type: 'avro', schema, references: [] }, {}), 'no other node adds one')

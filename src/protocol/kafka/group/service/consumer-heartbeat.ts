@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: all that a member of the consumer protocol sends to join, to stay and to leave.
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
-import { inTurns } from '#base/pace/turns'
+import { LoopShare } from '#base/pace/loop-share'
 import { LinearRegex } from '#base/text/linear-regex'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
@@ -94,9 +94,12 @@ async function match({ ports, topics, coordinator }: GroupSide, { rights }: Call
   const version = coordinator.topicsVersion
   const compiled = compile(regex)
   const names: string[] = []
-  await inTurns(ports.clock, topics.all(), ({ name, filter }) => {
+  // One name can take milliseconds.
+  const share = new LoopShare(ports.clock)
+  for (const { name, filter } of topics.all()) {
+    await share.enter()
     if (compiled?.test(name) && rights.sees(name, filter) && rights.mayRead(name, filter)) names.push(name)
-  })
+  }
   return { regex, names, version }
 }
 

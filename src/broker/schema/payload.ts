@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// A payload under validation. All schema versions that it is tried against share one parse and one work budget.
+import { parseValue } from '#base/value/json'
+import type { Value } from '#base/value/value'
+import { LimitExceeded, STEPS_MAX, WorkBudget } from './work-budget.ts'
+
+/** 'malformed': the payload is none of the format. 'mismatch': it is one, and not what the schema describes. 'limit': to check it would take too long. */
+export type MisfitReason = 'malformed' | 'mismatch' | 'limit'
+
+/** What is wrong with a payload. */
+export interface Misfit {
+  readonly reason: MisfitReason
+  /** For the people who make the message. */
+  readonly problem: string
+}
+
+export const misfit = (reason: MisfitReason, problem: string): Misfit => ({ reason, problem })
+
+/** The budget grows with the payload, so that a burst of small messages cannot each claim the maximum. */
+const STEPS_MIN = 50_000
+const STEPS_PER_BYTE = 1000
+
+export class Payload {
+  readonly bytes: Buffer
+  readonly start: number
+  readonly end: number
+  readonly budget: WorkBudget
+  #json: { readonly value: Value } | Misfit | undefined
+
+  constructor(bytes: Buffer, start: number, end: number, budget?: WorkBudget) {
+    this.bytes = bytes
+    this.start = start
+    this.end = end
+    this.budget = budget ?? new WorkBudget(Math.min(STEPS_MAX, STEPS_MIN + STEPS_PER_BYTE * (end - start)))
+  }
+
+  /** The rest from an offset in `bytes`, on the same budget. */
+  from(start: number): Payload {
+    return new Payload(this.bytes, start, this.end, this.budget)
+  }
+
+  /** Undefined if the payload is valid. */
+  checkAgainst(schema: { check(payload: Payload): Misfit | undefined }): Misfit | undefined {
+    try {
+      return schema.check(this)
+    } catch (error) {
+      if (error instanceof LimitExceeded) return misfit('limit', error.message)
+      throw error
+    }
+  }
+
+  json(): { readonly value: Value } | Misfit {
+    if (this.#json === undefined) {
+      this.budget.spend((this.end - this.start) >> 1)
+      this.#json = parseStrictly(this.bytes.subarray(this.start, this.end))
+    }
+    return this.#json
+  }
+}
+
+/** Subscribers get the bytes unchanged and rely on the schema, so the padding that `parseValue` tolerates is refused. */
+function parseStrictly(bytes: Buffer): { readonly value: Value } | Misfit {
+  if (bytes[0] === 0xef && bytes[1] === 0xbb) return misfit('malformed', 'it is no JSON: it begins with a byte order mark')
+  if (bytes.includes(0)) return misfit('malformed', 'it is no JSON: it contains a NUL byte')
+  const parsed = parseValue(bytes)
+  if ('value' in parsed) return parsed
+  return parsed.isLimit ? misfit('limit', parsed.error) : misfit('malformed', `it is no JSON: ${parsed.error}`)
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// The parts of google/protobuf/descriptor.proto that determine how messages are encoded.
+
+/** FieldDescriptorProto.Type, by number. */
+export const FIELD_TYPES: readonly string[] =
+  ' double float int64 uint64 int32 fixed64 fixed32 bool string group message bytes uint32 enum sfixed32 sfixed64 sint32 sint64'.split(' ')
+export const TYPE = Object.freeze({ group: 10, message: 11, enum: 14 })
+export const LABEL = Object.freeze({ optional: 1, required: 2, repeated: 3 })
+
+export interface Options {
+  packed?: boolean
+  allowAlias?: boolean
+  mapEntry?: boolean
+  /** Of editions: { fieldPresence: 'IMPLICIT' }. In a decoded descriptor the values are numbers. */
+  features?: Record<string, string | number>
+}
+
+export interface FieldDescriptor {
+  readonly name: string
+  readonly number: number
+  readonly label: number
+  /** With `typeName`, it is known only after linking, which also makes `typeName` and `extendee` fully qualified. */
+  type?: number
+  typeName?: string
+  extendee?: string
+  jsonName?: string
+  defaultValue?: string
+  oneofIndex?: number
+  proto3Optional?: boolean
+  options?: Options
+}
+
+export interface EnumDescriptor {
+  readonly name: string
+  readonly value: { readonly name: string; readonly number: number }[]
+  options?: Options
+}
+
+/** `end` is exclusive. */
+export interface NumberRange {
+  readonly start: number
+  readonly end: number
+}
+
+export interface MessageDescriptor {
+  readonly name: string
+  readonly field: FieldDescriptor[]
+  readonly nestedType: MessageDescriptor[]
+  readonly enumType: EnumDescriptor[]
+  readonly extension: FieldDescriptor[]
+  readonly extensionRange: NumberRange[]
+  readonly oneofDecl: { readonly name: string }[]
+  options?: Options
+}
+
+export interface FileDescriptor {
+  /** A file parsed from text has none. */
+  readonly name?: string
+  package?: string
+  syntax?: string
+  edition?: string
+  readonly dependency: string[]
+  readonly publicDependency: number[]
+  readonly messageType: MessageDescriptor[]
+  readonly enumType: EnumDescriptor[]
+  readonly extension: FieldDescriptor[]
+  options?: Options
+}
