@@ -9,7 +9,7 @@ import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-s
 import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, type Place, unreachable } from './backend.ts'
 import { openBackend } from './open-backend.ts'
 import { readPlace, withoutSecrets } from './place.ts'
-import { untilAborted } from './until-aborted.ts'
+import { untilAborted } from '#base/pace/until-aborted'
 
 /** A call has the `timeout` of the table for each of so many bytes. */
 const BYTES_OF_TIMEOUT = 4 * 1024 * 1024

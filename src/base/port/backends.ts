@@ -61,8 +61,10 @@ export interface WebClient {
 }
 
 export interface DatabaseAddress {
-  /** With the login. */
+  /** With the login. For SQL databases it may list several hosts. */
   readonly url: string
+  /** MySQL: use verified TLS even without an `authority`. */
+  readonly requiresTls?: boolean
   /** In PEM. With one, the connection is encrypted, and the server must have a certificate of it. */
   readonly authority: string | undefined
 }
@@ -73,11 +75,16 @@ export interface DatabaseConnection {
   isOpen(): boolean
 }
 
-export type SqlValue = string | number | Buffer
+/** Arrays are for PostgreSQL only. For MySQL, a bigint must fit 64 bits. */
+export type SqlValue = string | number | bigint | boolean | Buffer | null | readonly SqlValue[]
 
 export interface SqlConnection extends DatabaseConnection {
-  /** Each '?' of the statement takes a value, which is sent beside it. Resolves with the rows, if it gives any. */
+  /** Values are bound to the server's own parameter markers, '$1' or '?'. Resolves with the rows, if it gives any. */
   query(statement: string, values?: readonly SqlValue[]): Promise<readonly Readonly<Record<string, unknown>>[]>
+  /** Runs a write. `warnings` counts what MySQL's SHOW WARNINGS would list. */
+  execute(statement: string, values: readonly SqlValue[]): Promise<{ readonly warnings: number }>
+  /** Has the server check a statement without running it. PostgreSQL returns the type OID of each parameter, MySQL nothing. */
+  describe(statement: string): Promise<readonly number[]>
 }
 
 export interface RedisConnection extends DatabaseConnection {
@@ -87,8 +94,8 @@ export interface RedisConnection extends DatabaseConnection {
 
 /** A connection to a database lasts until `life` is aborted. The client library is loaded for the first; without it that rejects with platformUnsupported. */
 export interface Backends {
-  postgresql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
-  mysql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
+  /** PostgreSQL, MySQL or MariaDB, by the scheme of the URL. */
+  sql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
   redis(address: DatabaseAddress, life: AbortSignal): Promise<RedisConnection>
   /** `authority`: in PEM; undefined for those that Node.js trusts. */
   web(authority: string | undefined): WebClient

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Servers outside the cluster that know users or have messages, and the keys by which tokens are verified. Every call ends within the time-out that its client was
 // opened with, and rejects with a message for the log: it names the server and no secret.
+import type { DatabaseAddress, SqlConnection } from './backends.ts'
 import type { HttpClient } from './http.ts'
 
 /** What a server has about a user, by name of column or field. */
@@ -10,6 +11,13 @@ export type SourceRecord = Readonly<Record<string, unknown>>
 export interface RecordClient {
   /** The records that match, two at most. `values` take the places that the query leaves open, and are sent beside it. */
   find(values: readonly string[]): Promise<readonly SourceRecord[]>
+  close(): void
+}
+
+/** Connections to PostgreSQL, MySQL or MariaDB. A statement that times out is cancelled. */
+export interface SqlPool {
+  /** Lends a connection. If `work` rejects, that connection and the idle ones are closed, which rolls back an open transaction. */
+  use<T>(work: (connection: SqlConnection) => Promise<T>, signal?: AbortSignal): Promise<T>
   close(): void
 }
 
@@ -81,6 +89,8 @@ export interface OutgoingSocket {
 export interface SourceClients {
   /** `statement` with a place for each value, as the server writes them: '$1' or '?'. */
   sql(url: string, statement: string, limits: SourceLimits): RecordClient
+  /** Connections to the first host of the address that accepts writes. */
+  sqlWriter(address: DatabaseAddress, limits: SourceLimits): SqlPool
   /** Each value is the key of a hash. */
   redis(url: string, limits: SourceLimits): RecordClient
   ldap(settings: DirectorySettings, limits: SourceLimits): DirectoryClient

@@ -87,6 +87,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       logger,
       disk: ports.disk,
       backends: ports.backends,
+      sql: (address, limits) => ports.sources.sqlWriter(address, limits),
       http: (limits) => ports.sources.http(limits),
     })
     this.#close = () => sink.close()

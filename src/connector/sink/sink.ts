@@ -12,8 +12,8 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Hashing } from '#base/port/hashing'
 import type { Logger } from '#base/port/logger'
-import type { ServiceClient, SourceLimits } from '#base/port/source-client'
 import type { Value } from '#base/value/value'
+import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
 
 /** A message on its way to a target. */
@@ -91,6 +91,7 @@ export interface SinkServices {
   readonly disk: Disk
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
+  readonly sql: SourceClients['sqlWriter']
   /** Requests over HTTP, with connections of their own. */
   http(limits: SourceLimits & { readonly answerBytesMax: number; readonly ca?: string | undefined }): ServiceClient
 }

@@ -4,8 +4,10 @@ import { createHash } from 'node:crypto'
 import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Slots } from '#base/pace/slots'
-import type { Backends, OutsideDirectory, WebClient } from '#base/port/backends'
-import { connectMysql, connectPostgresql, connectRedis } from './database-connections.ts'
+import type { Backends, DatabaseAddress, SqlConnection, OutsideDirectory, WebClient } from '#base/port/backends'
+import { Socket } from 'node:net'
+import { connectSql } from '../sql/connect-sql.ts'
+import { connectRedis } from './redis-connection.ts'
 import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
 
@@ -21,9 +23,11 @@ export class NodeBackends implements Backends {
   /** By absolute path: opening a directory again gives it no more threads. */
   readonly #directories = new Map<string, OutsideDirectory>()
 
-  readonly postgresql = connectPostgresql
-  readonly mysql = connectMysql
   readonly redis = connectRedis
+
+  sql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection> {
+    return connectSql(address, life, { isWriter: true, createSocket: () => new Socket() })
+  }
 
   web(authority: string | undefined): WebClient {
     return new NodeWebClient(authority)

@@ -11,20 +11,25 @@ import type {
   SocketHandler,
   SourceClients,
   SourceLimits,
+  SqlPool,
 } from '#base/port/source-client'
 import { NodeHttp } from '../node-http.ts'
 import { openSocket } from '../socket/outgoing-socket.ts'
 import { LdapSource } from './ldap-source.ts'
-import { openMysql } from './mysql-source.ts'
-import { openPostgresql } from './postgresql-source.ts'
 import { publicKey } from './public-key.ts'
+import { Socket } from 'node:net'
+import type { DatabaseAddress } from '#base/port/backends'
+import { openSqlPool } from '../sql/connect-sql.ts'
 import { RedisSource } from './redis-source.ts'
 import { SqlSource } from './sql-source.ts'
 
 export class NodeSources implements SourceClients {
   sql(url: string, statement: string, limits: SourceLimits): RecordClient {
-    const open = url.startsWith('postgres') ? openPostgresql : openMysql
-    return new SqlSource(statement, () => open(url, limits))
+    return new SqlSource(url, statement, limits)
+  }
+
+  sqlWriter(address: DatabaseAddress, limits: SourceLimits): SqlPool {
+    return openSqlPool(address, { ...limits, isWriter: true, createSocket: () => new Socket() })
   }
 
   redis(url: string, limits: SourceLimits): RecordClient {

@@ -1,32 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// A database with a table of users, whichever it is: its connections are opened by the first question.
-import type { RecordClient, SourceRecord } from '#base/port/source-client'
-
-export interface SqlPool {
-  /** Resolves with the records that a statement gives. The server puts the values into it. */
-  find(statement: string, values: readonly string[]): Promise<readonly SourceRecord[]>
-  end(): Promise<void>
-}
+// A PostgreSQL, MySQL or MariaDB database with a table of users. The first lookup opens a connection.
+import type { RecordClient, SourceLimits, SourceRecord, SqlPool } from '#base/port/source-client'
+import { openSqlPool } from '../sql/connect-sql.ts'
+import { WatchedSocket } from './watched-socket.ts'
 
 export class SqlSource implements RecordClient {
   readonly #statement: string
-  readonly #open: () => Promise<SqlPool>
-  #pool: Promise<SqlPool> | undefined
+  readonly #timeoutMs: number
+  readonly #pool: SqlPool
 
-  constructor(statement: string, open: () => Promise<SqlPool>) {
+  constructor(url: string, statement: string, limits: SourceLimits) {
     this.#statement = `SELECT * FROM (${statement}) AS found LIMIT 2`
-    this.#open = open
+    // One timeout for getting a connection and one for the statement.
+    this.#timeoutMs = 2 * limits.timeoutMs
+    this.#pool = openSqlPool({ url, authority: undefined }, { ...limits, isWriter: false, createSocket: () => new WatchedSocket() })
   }
 
-  async find(values: readonly string[]): Promise<readonly SourceRecord[]> {
-    this.#pool ??= this.#open().catch((error: unknown) => {
-      this.#pool = undefined
-      throw error
-    })
-    return (await this.#pool).find(this.#statement, values)
+  find(values: readonly string[]): Promise<readonly SourceRecord[]> {
+    return this.#pool.use((connection) => connection.query(this.#statement, values), AbortSignal.timeout(this.#timeoutMs))
   }
 
   close(): void {
-    void this.#pool?.then((pool) => pool.end()).catch(() => undefined)
+    this.#pool.close()
   }
 }

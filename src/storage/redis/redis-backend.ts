@@ -18,7 +18,8 @@ import {
   unreachable,
 } from '../backend.ts'
 import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
-import { Connections, databaseAddress } from '../connections.ts'
+import { ConnectionPool } from '#base/pace/connection-pool'
+import { databaseAddress } from '../database-address.ts'
 import { awaitDisk, demandLasting, readInfo } from './durability.ts'
 
 /** A script, since a server whose memory is full refuses MULTI: then removals matter most. */
@@ -39,14 +40,14 @@ export class RedisBackend implements Backend {
   readonly #prefix: string
   readonly #names: string
   readonly #sizes: string
-  readonly #connections: Connections<RedisConnection>
+  readonly #connections: ConnectionPool<RedisConnection>
 
   constructor(ground: BackendGround, place: Place) {
     this.#ground = ground
     this.#prefix = (place.prefix ?? 'robustmq').replace(/:$/, '')
     this.#names = `${this.#prefix}:names`
     this.#sizes = `${this.#prefix}:sizes`
-    this.#connections = new Connections(ground.clock, (life) => ground.backends.redis(databaseAddress(place), life))
+    this.#connections = new ConnectionPool(ground.clock, (life) => ground.backends.redis(databaseAddress(place), life))
   }
 
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {

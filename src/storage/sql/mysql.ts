@@ -11,7 +11,7 @@ const LASTING = [1044, 1045, 1049, 1054, 1130, 1142, 1143, 1251, 1524, 1698, 182
 
 export const MYSQL: Dialect = {
   async connect(backends, address, life) {
-    const connection = await backends.mysql(address, life).catch((error: NodeJS.ErrnoException) => {
+    const connection = await backends.sql(address, life).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED') throw error
       throw misconfigured(
         'the server takes this password over TLS only: set ca, or in a network that you trust add ?allowPublicKeyRetrieval=true to url',

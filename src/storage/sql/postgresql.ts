@@ -9,7 +9,10 @@ const LASTING = /^(0A|28|3D|3F|42)...$/
 const CREATED_TWICE = ['42P07', '42710']
 
 export const POSTGRESQL: Dialect = {
-  connect: (backends, address, life) => backends.postgresql(address, life),
+  async connect(backends, address, life) {
+    const connection = await backends.sql(address, life)
+    return { ...connection, query: (statement, values) => connection.query(numberParameters(statement), values) }
+  },
   quote: '"',
   create: (table) => [
     'begin',
@@ -35,4 +38,9 @@ export const POSTGRESQL: Dialect = {
     const isOfClient = /password must be|does not support SSL/.test(messageOf(error))
     return isOfClient || (LASTING.test(code) && !CREATED_TWICE.includes(code)) ? 'lasting' : 'passing'
   },
+}
+
+function numberParameters(statement: string): string {
+  let count = 0
+  return statement.replaceAll('?', () => `$${++count}`)
 }

@@ -15,7 +15,8 @@ import {
   unreachable,
 } from '../backend.ts'
 import { chunksOf, type Piece, readInPieces } from '../chunks.ts'
-import { Connections, databaseAddress } from '../connections.ts'
+import { ConnectionPool } from '#base/pace/connection-pool'
+import { databaseAddress } from '../database-address.ts'
 import type { Dialect } from './dialect.ts'
 
 export class SqlBackend implements Backend {
@@ -23,13 +24,13 @@ export class SqlBackend implements Backend {
   readonly #dialect: Dialect
   /** In quotes. */
   readonly #table: string
-  readonly #connections: Connections<SqlConnection>
+  readonly #connections: ConnectionPool<SqlConnection>
 
   constructor(ground: BackendGround, place: Place, dialect: Dialect) {
     this.#ground = ground
     this.#dialect = dialect
     this.#table = (place.table ?? ARCHIVE_DEFAULTS.table).replaceAll(/\w+/g, (name) => dialect.quote + name + dialect.quote)
-    this.#connections = new Connections(ground.clock, (life) => dialect.connect(ground.backends, databaseAddress(place), life))
+    this.#connections = new ConnectionPool(ground.clock, (life) => dialect.connect(ground.backends, databaseAddress(place), life))
   }
 
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {

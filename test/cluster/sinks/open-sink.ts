@@ -2,7 +2,7 @@
 // Sinks as the runtime opens them, with the real ports of a node.
 import type { TestContext } from 'node:test'
 import type { SourceLimits } from '#base/port/source-client'
-import { NodeBackends, NodeClock, NodeDisk, NodeHashing, NodeHttp } from '#runtime'
+import { NodeBackends, NodeClock, NodeDisk, NodeHashing, NodeHttp, NodeSources } from '#runtime'
 import type { Sink, SinkRecord, SinkServices, SinkType, WriteOutcome } from '../../../src/connector/sink/sink.ts'
 import { recordOf } from '../../unit/connector/sink-record.ts'
 import { until } from '../eventually.ts'
@@ -13,6 +13,7 @@ export async function openSink(context: TestContext, type: SinkType, settings: R
   const services = {
     name: 'test',
     cluster: 'c1',
+    sql: new NodeSources().sqlWriter,
     clock: new NodeClock(),
     backends: new NodeBackends(),
     hashing: new NodeHashing(1),

@@ -8,6 +8,7 @@ const refuse = (): never => {
 
 export const NO_SOURCES: SourceClients = Object.freeze({
   sql: refuse,
+  sqlWriter: refuse,
   redis: refuse,
   ldap: refuse,
   http: refuse,

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The connections to a database. A call has one for itself; when the call fails or is given up, the connection ends, and an open transaction with it.
-
-import { Slots } from '#base/pace/slots'
-import type { DatabaseAddress, DatabaseConnection } from '#base/port/backends'
-import type { Clock } from '#base/port/clock'
-import type { Place } from './backend.ts'
+import type { DatabaseConnection } from '../port/backends.ts'
+import type { Clock } from '../port/clock.ts'
+import { Slots } from './slots.ts'
 import { untilAborted } from './until-aborted.ts'
 
 const CONNECTIONS_MAX = 4
@@ -17,13 +15,14 @@ interface Idle<C> {
   readonly sinceMs: number
 }
 
-export class Connections<C extends DatabaseConnection> {
+export class ConnectionPool<C extends DatabaseConnection> {
   readonly #clock: Clock
   readonly #connect: (life: AbortSignal) => Promise<C>
-  readonly #slots = new Slots(CONNECTIONS_MAX)
+  readonly #slots: Slots
   readonly #idle: Idle<C>[] = []
 
-  constructor(clock: Clock, connect: (life: AbortSignal) => Promise<C>) {
+  constructor(clock: Clock, connect: (life: AbortSignal) => Promise<C>, connectionsMax = CONNECTIONS_MAX) {
+    this.#slots = new Slots(connectionsMax)
     this.#clock = clock
     this.#connect = connect
   }
@@ -63,10 +62,4 @@ export class Connections<C extends DatabaseConnection> {
     }
     return undefined
   }
-}
-
-export function databaseAddress({ url = '', password, authority }: Place): DatabaseAddress {
-  const address = new URL(url)
-  if (password !== undefined) address.password = encodeURIComponent(password)
-  return { url: address.href, authority }
 }
