@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // SQL with places for values of a record: 'insert into rooms values (${id}, ${payload.temp})'. The values go to the server beside the statement, never as a part of it.
+import type { SqlValue } from '#base/port/backends'
 import { stringifyValue } from '#base/value/json'
+import { isExactNumber } from '#base/value/value'
 import type { SinkRecord } from './sink.ts'
-import { placeName, TEMPLATE, type Template, valueAt } from './template.ts'
+import { placeName, TEMPLATE, type Template } from './template.ts'
 
 /** Refuses places between quotes: the server would take the mark that stands for a value as text. */
 export const STATEMENT = TEMPLATE.transform((template, check): Template => {
@@ -21,16 +23,21 @@ export const statementText = ({ texts }: Template, mark: (number: number) => str
 /** Records in a transaction when a statement takes only one: each needs an answer, and all come again when the connection ends before the last one. */
 export const SINGLES_MAX = 100
 
-export type BoundValue = string | number | bigint | boolean | Buffer | null
+/** One connection per lane. */
+export const CONNECTIONS_MAX = 4
 
-/** What gives the value of each place. */
-export const boundValues = ({ places }: Template): readonly ((record: SinkRecord) => BoundValue)[] =>
-  places.map((place) => (record) => boundValue(valueAt(place, record)))
+/** The values of one record, ready to bind. */
+export interface EncodedRow {
+  /** The record's position in the batch. */
+  readonly index: number
+  readonly record: SinkRecord
+  readonly value: readonly SqlValue[]
+}
 
-/** Objects and lists as JSON; null for what the record does not have. */
-export function boundValue(value: unknown): BoundValue {
-  if (value === undefined || value === null) return null
-  return typeof value === 'object' && !Buffer.isBuffer(value) ? stringifyValue(value) : (value as BoundValue)
+/** A value as a dry run shows it: objects and arrays as JSON text, bytes in base64, null for a missing value. */
+export function previewValue(value: unknown): unknown {
+  if (Buffer.isBuffer(value)) return { base64: value.toString('base64') }
+  return typeof value === 'object' && value !== null && !isExactNumber(value) ? stringifyValue(value) : (value ?? null)
 }
 
 /** An insert whose `row` can stand in it many times, with commas between. */

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The places in which archives are, reached by Node.js and by the clients that npm has for them.
 import { createHash } from 'node:crypto'
+import { Socket } from 'node:net'
 import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Slots } from '#base/pace/slots'
-import type { Backends, DatabaseAddress, SqlConnection, OutsideDirectory, WebClient } from '#base/port/backends'
-import { Socket } from 'node:net'
+import type { Backends, DatabaseAddress, OutsideDirectory, SqlConnection, WebClient } from '#base/port/backends'
 import { connectSql } from '../sql/connect-sql.ts'
-import { connectRedis } from './redis-connection.ts'
 import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
+import { connectRedis } from './redis-connection.ts'
 
 /** A call to a share that hangs keeps its thread of the pool, which has eight, or four when Node.js decides. All directories together get so many. */
 const THREADS_OF_ALL = 3

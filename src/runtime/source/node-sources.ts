@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The servers that know users, reached by the clients that npm has for them.
+
+import { Socket } from 'node:net'
+import type { DatabaseAddress } from '#base/port/backends'
 import type {
   DirectoryClient,
   DirectorySettings,
@@ -17,8 +20,6 @@ import { NodeHttp } from '../node-http.ts'
 import { openSocket } from '../socket/outgoing-socket.ts'
 import { LdapSource } from './ldap-source.ts'
 import { publicKey } from './public-key.ts'
-import { Socket } from 'node:net'
-import type { DatabaseAddress } from '#base/port/backends'
 import { openSqlPool } from '../sql/connect-sql.ts'
 import { RedisSource } from './redis-source.ts'
 import { SqlSource } from './sql-source.ts'

@@ -33,7 +33,8 @@ export async function connectSql(address: DatabaseAddress, signal: AbortSignal, 
   const urls = hostUrls(address.url)
   const [, parameters] = splitParameters(address.url)
   const needsPrimary = urls.length > 1 && (options.isWriter || /^(read-write|primary)$/.test(parameters.get('target_session_attrs') ?? ''))
-  const connectMs = urls.length === 1 ? options.timeoutMs : Math.min(HOST_TIMEOUT_MS, (options.timeoutMs ?? Number.POSITIVE_INFINITY) / urls.length)
+  const connectMs =
+    urls.length === 1 ? options.timeoutMs : Math.min(HOST_TIMEOUT_MS, (options.timeoutMs ?? Number.POSITIVE_INFINITY) / urls.length)
   const failures: string[] = []
   for (const url of urls) {
     signal.throwIfAborted()
@@ -41,7 +42,11 @@ export async function connectSql(address: DatabaseAddress, signal: AbortSignal, 
     signal.addEventListener('abort', () => host.abort(signal.reason), { signal: host.signal })
     try {
       const connecting = driver.connect({ ...address, url }, host.signal, options)
-      const connection = await within(connectMs, host, needsPrimary ? connecting.then((opened) => requirePrimary(driver, opened)) : connecting)
+      const connection = await within(
+        connectMs,
+        host,
+        needsPrimary ? connecting.then((opened) => requirePrimary(driver, opened)) : connecting,
+      )
       return {
         isOpen: () => !host.signal.aborted && connection.isOpen(),
         query: (statement, values) => within(options.timeoutMs, host, connection.query(statement, values)),
@@ -66,6 +71,8 @@ async function requirePrimary(driver: Driver, connection: SqlConnection): Promis
 /** Closes the connection if `work` misses the deadline. */
 function within<T>(timeoutMs: number | undefined, connection: AbortController, work: Promise<T>): Promise<T> {
   if (timeoutMs === undefined) return work
-  const timer = CLOCK.after(timeoutMs, () => connection.abort(new Error(`timeout: the database did not answer within ${Math.round(timeoutMs)} ms`)))
+  const timer = CLOCK.after(timeoutMs, () =>
+    connection.abort(new Error(`timeout: the database did not answer within ${Math.round(timeoutMs)} ms`)),
+  )
   return untilAborted(connection.signal, work).finally(() => timer.cancel())
 }

@@ -20,7 +20,7 @@ interface ResolvedConfig {
 
 export const MYSQL_DRIVER: Driver = {
   readOnlyQuery: "select concat(@@read_only) not in ('0', 'OFF') as read_only",
-  async connect(address, signal, { createSocket, timeoutMs }) {
+  async connect(address, signal, { createSocket, timeoutMs, isWriter }) {
     const { default: mysql } = await loadOptional('mysql2', () => import('mysql2/promise'))
     signal.throwIfAborted()
     const [base, parameters] = splitParameters(address.url.replace(/^mariadb:/, 'mysql:'))
@@ -33,6 +33,8 @@ export const MYSQL_DRIVER: Driver = {
       stream: ({ config }: { readonly config: ResolvedConfig }) => connectSocket(socket, config),
       connectTimeout: 0,
       maxPreparedStatements: PREPARED_MAX,
+      // A narrower `charset` in the URL would replace characters.
+      ...(isWriter && { charset: 'utf8mb4' }),
       ...(ssl && { ssl }),
     })
     // An `error` event without a listener would end the process. Pending statements reject by themselves.
@@ -41,12 +43,16 @@ export const MYSQL_DRIVER: Driver = {
     if (timeoutMs !== undefined) await connection.query(serverTimeouts(timeoutMs)).catch(() => undefined)
     const { BIGINT } = mysql.TypedParameter
     const bind = (values: readonly SqlValue[]): ExecuteValues =>
-      values.map((value) => (typeof value !== 'bigint' ? value : value < 2n ** 63n ? BIGINT(value) : BIGINT.unsigned(value))) as ExecuteValues
+      values.map((value) =>
+        typeof value !== 'bigint' ? value : value < 2n ** 63n ? BIGINT(value) : BIGINT.unsigned(value),
+      ) as ExecuteValues
     return {
       isOpen: () => !socket.destroyed,
       async query(statement, values = []) {
         const [rows] =
-          values.length === 0 ? await connection.query<RowDataPacket[]>(statement) : await connection.execute<RowDataPacket[]>(statement, bind(values))
+          values.length === 0
+            ? await connection.query<RowDataPacket[]>(statement)
+            : await connection.execute<RowDataPacket[]>(statement, bind(values))
         return Array.isArray(rows) ? rows : []
       },
       async execute(statement, values) {
@@ -76,7 +82,10 @@ function sslOptions({ authority, requiresTls }: DatabaseAddress, parameters: URL
 function connectSocket(socket: Socket, config: ResolvedConfig): Socket {
   const { host, port, socketPath, ssl } = config
   if (ssl) config.ssl = { verifyIdentity: true, ...ssl }
-  socket.setNoDelay(true).setKeepAlive(true).connect(socketPath === undefined ? { host, port } : { path: socketPath })
+  socket
+    .setNoDelay(true)
+    .setKeepAlive(true)
+    .connect(socketPath === undefined ? { host, port } : { path: socketPath })
   // mysql2 gives TLS no name for an IP address. Node.js then uses the socket's `_host`, or else verifies against "localhost".
   return Object.assign(socket, { _host: host })
 }

@@ -47,7 +47,9 @@ async function open(client: Client, signal: AbortSignal): Promise<SqlConnection>
     running++
     return statement.finally(() => running--)
   }
-  signal.addEventListener('abort', () => (running > 0 && !socket.destroyed ? cancelAndClose(client, socket) : socket.destroy()), { once: true })
+  signal.addEventListener('abort', () => (running > 0 && !socket.destroyed ? cancelAndClose(client, socket) : socket.destroy()), {
+    once: true,
+  })
   // An `error` event without a listener would end the process. Pending statements reject by themselves.
   client.on('error', () => socket.destroy())
   await client.connect().catch((error: unknown) => {

@@ -5,6 +5,7 @@
 //   PREFIX:sizes             hash: bytes of each object
 //   PREFIX:chunk:NAME:N      string
 import { messageOf } from '#base/error'
+import { ConnectionPool } from '#base/pace/connection-pool'
 import type { RedisConnection } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import {
@@ -18,7 +19,6 @@ import {
   unreachable,
 } from '../backend.ts'
 import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
-import { ConnectionPool } from '#base/pace/connection-pool'
 import { databaseAddress } from '../database-address.ts'
 import { awaitDisk, demandLasting, readInfo } from './durability.ts'
 

@@ -2,6 +2,7 @@
 // An archive in a table: a row for each chunk, a transaction for each object. The first write creates the table; until then the archive is empty.
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf } from '#base/error'
+import { ConnectionPool } from '#base/pace/connection-pool'
 import type { SqlConnection } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import {
@@ -15,7 +16,6 @@ import {
   unreachable,
 } from '../backend.ts'
 import { chunksOf, type Piece, readInPieces } from '../chunks.ts'
-import { ConnectionPool } from '#base/pace/connection-pool'
 import { databaseAddress } from '../database-address.ts'
 import type { Dialect } from './dialect.ts'
 

@@ -9,10 +9,10 @@ import { PASSWORD, startMariadb, startPostgresql } from '../sources/user-servers
 
 const BYTES = noise(1, 2 * 1024 * 1024)
 
-function connectAs(context: TestContext, type: 'postgresql' | 'mysql', url: string): Promise<SqlConnection> {
+function connectAs(context: TestContext, url: string): Promise<SqlConnection> {
   const life = new AbortController()
   context.after(() => life.abort())
-  return new NodeBackends()[type]({ url, authority: undefined }, life.signal)
+  return new NodeBackends().sql({ url, authority: undefined }, life.signal)
 }
 
 async function assertLoginIsNamed(context: TestContext, table: Table): Promise<void> {
@@ -26,7 +26,7 @@ test('an archive in PostgreSQL', async (context) => {
   if (server === undefined) return
   const tableAt = (port: number) => ({ type: 'postgresql', url: `postgresql://robustmq@127.0.0.1:${port}/postgres`, password: PASSWORD })
   const table = tableAt(server.port)
-  const admin = await connectAs(context, 'postgresql', table.url.replace('@', `:${encodeURIComponent(PASSWORD)}@`))
+  const admin = await connectAs(context, table.url.replace('@', `:${encodeURIComponent(PASSWORD)}@`))
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /commit\0/)
   await context.test('a wrong login or database is named', () => assertLoginIsNamed(context, table))
@@ -57,7 +57,7 @@ test('an archive in MariaDB', async (context) => {
   if (server === undefined) return
   const tableAt = (port: number) => ({ type: 'mariadb', url: `mariadb://robustmq@127.0.0.1:${port}/users`, password: PASSWORD })
   const table = tableAt(server.port)
-  const admin = await connectAs(context, 'mysql', `mysql://root@127.0.0.1:${server.port}/users`)
+  const admin = await connectAs(context, `mysql://root@127.0.0.1:${server.port}/users`)
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /.commit$/)
   await context.test('a wrong login or database is named in MariaDB', () => assertLoginIsNamed(context, table))

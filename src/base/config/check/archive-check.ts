@@ -2,6 +2,7 @@
 // What must hold in the [[archive]] tables, and between them and the topics that name them.
 import { isLinkLocal } from '../../ip-network.ts'
 import { hasReference } from '../../secret/reference.ts'
+import { hostUrls } from '../../text/host-urls.ts'
 import type { Conflict } from '../problem.ts'
 import { type Config, rowPath, snakeCase } from '../schema.ts'
 import type { ArchiveType } from '../section/archive-schema.ts'
@@ -113,7 +114,12 @@ export function isInside(path: string, directory: string): boolean {
 }
 
 /** Completes 'expected …' for an address that the type can't use. */
-export function expectedOfUrl({ type, ca }: ArchiveRow, text: string): string | undefined {
+export function expectedOfUrl(row: ArchiveRow, text: string): string | undefined {
+  const urls = row.type === 'postgresql' || row.type === 'mysql' ? hostUrls(text) : [text]
+  return urls.map((url) => expectedOfHostUrl(row, url)).find((expected) => expected !== undefined)
+}
+
+function expectedOfHostUrl({ type, ca }: ArchiveRow, text: string): string | undefined {
   const { schemes } = TYPES[type]
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (

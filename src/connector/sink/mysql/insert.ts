@@ -3,13 +3,17 @@
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
-import { type BoundValue, boundValue, rowInsert, statementText } from '../statement.ts'
-import { type Template, valueAt } from '../template.ts'
+import { rowInsert, statementText } from '../statement.ts'
+import { type StatementTarget, statementTarget } from '../statement-target.ts'
+import { type Place, parseTemplate, type Template, valueAt } from '../template.ts'
 
 export interface Insert {
   /** For one record. */
   readonly text: string
-  readonly values: (record: SinkRecord) => BoundValue[]
+  readonly places: readonly Place[]
+  readonly target: StatementTarget | undefined
+  /** One per placeholder. */
+  readonly values: (record: SinkRecord) => readonly unknown[]
   /** For many records: `row` comes once for each. Undefined when the statement takes one at a time. */
   readonly rows: { readonly before: string; readonly row: string; readonly after: string } | undefined
   /** Records that one statement takes. */
@@ -29,7 +33,9 @@ export function insertOf(table: string, sql: Template | undefined): Insert {
   const rows = rowInsert(sql)
   return {
     text: statementText(sql, mark),
-    values: (record) => sql.places.map((place) => (place[0] === 'time' ? dateTime(record) : boundValue(valueAt(place, record)))),
+    places: sql.places,
+    target: statementTarget(sql),
+    values: (record) => sql.places.map((place) => (place[0] === 'time' ? dateTime(record) : valueAt(place, record))),
     rows: rows && { before: rows.before, row: statementText(rows.row, mark), after: rows.after },
     rowsMax: rows === undefined ? 1 : Math.min(ROWS_MAX, Math.floor(VALUES_MAX / sql.places.length)),
     create: undefined,
@@ -39,23 +45,17 @@ export function insertOf(table: string, sql: Template | undefined): Insert {
 export const rowsText = ({ rows, text }: Insert, count: number): string =>
   rows === undefined ? text : rows.before + Array.from({ length: count }, () => rows.row).join(', ') + rows.after
 
-/** Unlike `insert ignore`, this refuses values that do not fit, instead of cutting them. */
 function ownInsert(table: string): Insert {
-  const rows = {
-    before: `insert into \`${table}\` (id, topic, time, qos, retain, payload, payload_bytes) values `,
-    row: '(?, ?, ?, ?, ?, ?, ?)',
-    after: ' on duplicate key update id = id',
-  }
+  const row = '(${id}, ${topic}, ${time}, ${qos}, ${retain}, ${payload}, ${payload})'
+  const sql = `insert into \`${table}\` (id, topic, time, qos, retain, payload, payload_bytes) values ${row} on duplicate key update id = id`
   return {
-    text: rows.before + rows.row + rows.after,
+    ...insertOf(table, parseTemplate(sql)),
     values: (record) => {
       const payload = payloadOf(record)
       const isText = typeof payload === 'string'
       const { id, topic, qos, retain } = record
       return [id, topic, dateTime(record), qos, retain, isText ? payload : null, isText ? null : payload]
     },
-    rows,
-    rowsMax: ROWS_MAX,
     create: `create table if not exists \`${table}\` (
   id varchar(100) character set ascii collate ascii_bin not null primary key,
   topic text character set utf8mb4 not null,

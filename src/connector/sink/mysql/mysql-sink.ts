@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages as rows into a table of MySQL or MariaDB: one of its own, or by any statement.
-import type { Pool, PoolConnection, RowDataPacket } from 'mysql2/promise'
+// Every batch is an explicit transaction, so a statement that outlives its timeout or alters a value can be rolled back.
 import { z } from 'zod'
-import { loadOptional } from '#base/optional-package'
+import { messageOf } from '#base/error'
+import type { SqlConnection } from '#base/port/backends'
+import type { SqlPool } from '#base/port/source-client'
+import { encodeEach } from '../record-error.ts'
 import { AUTHORITY, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type Refusal, type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { SINGLES_MAX, STATEMENT } from '../statement.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { CONNECTIONS_MAX, type EncodedRow, previewValue, SINGLES_MAX, STATEMENT } from '../statement.ts'
 import { type Insert, insertOf, rowsText } from './insert.ts'
-import { CODES, hasRecord, isOfRecord, outcomeOf } from './mysql-error.ts'
+import { hasRecord, OF_RECORD, outcomeOf, recordFault } from './mysql-error.ts'
+import { type Plan, planInsert, readColumns } from './plan.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['mysql', 'mariadb'], 'mysql://user:password@host:3306/database').describe(
@@ -25,144 +29,123 @@ const SCHEMA = z.strictObject({
   tls: z
     .boolean()
     .default(false)
-    .describe(
-      'Encrypts the connection, and checks that the certificate of the server has the name that stands in `url`, which must be no IP address.',
-    ),
+    .describe('Encrypts the connection, and verifies the certificate of the server against the host in `url`.'),
   ca: AUTHORITY,
-  timeout: DURATION.prefault('30s').describe('A statement without an answer is repeated after this time.'),
+  timeout: DURATION.prefault('30s').describe('A statement that takes longer is cancelled and retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-/** As many as there are writes at a time. */
-const CONNECTIONS = 4
-/** That the server keeps for a connection: there is one for each number of rows. */
-const PREPARED_MAX = 32
+/**
+ * Times are written in UTC, whatever the server's zone is. Notes would crowd out warnings. The idle timeout is longer than the pool reuses a
+ * connection, and releases the locks of a transaction whose connection was lost unnoticed.
+ */
+const SESSION = "set time_zone = '+00:00', sql_notes = 0, wait_timeout = 120"
+/** Upper bound of a value's type and length prefix in a packet, and of a whole number. */
+const VALUE_OVERHEAD_BYTES = 12
 
-/** Every server takes so much at once. */
-const MANY_BYTES = 512 * 1024
+interface Failure {
+  readonly kind: 'refused' | 'suspect'
+  readonly reason: string
+  /** The statement took effect, with altered values. */
+  readonly isApplied: boolean
+}
 
 class MysqlSink implements Sink {
-  readonly #settings: Settings
+  readonly #pool: SqlPool
   readonly #insert: Insert
-  #pool: Pool | undefined
-  /** Bytes that the server takes at once. */
-  #packetMax: number | undefined
+  readonly #initialized = new WeakSet<SqlConnection>()
+  #cached: { readonly columns: string; readonly plan: Plan } | undefined
 
-  constructor(settings: Settings) {
-    this.#settings = settings
-    this.#insert = insertOf(settings.table, settings.sql)
+  constructor({ url, tls, ca, table, sql, timeout }: Settings, services: SinkServices) {
+    this.#pool = services.sql({ url, authority: ca, requiresTls: tls }, { timeoutMs: timeout, connectionsMax: CONNECTIONS_MAX })
+    this.#insert = insertOf(table, sql)
   }
 
   reach(): Promise<WriteOutcome> {
-    return this.#withConnection(async (connection) => {
-      await this.#withTable(connection, async () => await (await connection.prepare(this.#insert.text)).close())
-      return { kind: 'done' }
-    })
+    return this.#withPlan(async () => ({ kind: 'done' }))
   }
 
   write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    return this.#withConnection((connection) => this.#store(connection, records))
+    return this.#withPlan((connection, plan) => this.#store(connection, plan, records))
   }
 
-  async #withConnection(work: (connection: PoolConnection) => Promise<WriteOutcome>): Promise<WriteOutcome> {
-    this.#pool ??= await openPool(this.#settings)
-    let connection: PoolConnection | undefined
+  async close(): Promise<void> {
+    this.#pool.close()
+  }
+
+  async #withPlan(work: (connection: SqlConnection, plan: Plan) => Promise<WriteOutcome>): Promise<WriteOutcome> {
     try {
-      connection = await this.#pool.getConnection()
-      const outcome = await work(connection)
-      connection.release()
-      return outcome
+      return await this.#pool.use(async (connection) => {
+        if (!this.#initialized.has(connection)) await connection.query(SESSION)
+        this.#initialized.add(connection)
+        return await work(connection, await this.#plan(connection))
+      })
     } catch (error) {
-      // A transaction that is open ends with it.
-      connection?.destroy()
+      this.#cached = undefined
       return outcomeOf(error)
     }
   }
 
-  async close(): Promise<void> {
-    await this.#pool?.end()
+  /** Reads the columns for every batch, so that ALTER TABLE takes effect at once. Creates the connector's own table if it is missing. */
+  async #plan(connection: SqlConnection): Promise<Plan> {
+    const { target, create } = this.#insert
+    const columns = target === undefined ? [] : await readColumns(connection, target.table)
+    if (columns.length === 0 && create !== undefined) await connection.query(create)
+    const key = JSON.stringify(columns)
+    if (this.#cached?.columns !== key) this.#cached = { columns: key, plan: await planInsert(connection, this.#insert, columns) }
+    return this.#cached.plan
   }
 
-  async #store(connection: PoolConnection, records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    this.#packetMax ??= await packetMaxOf(connection)
-    // The server would end the connection, and may not say why.
-    if (this.#sizeOf(records) > this.#packetMax)
-      return { kind: 'refused', reason: `larger than max_allowed_packet of the server, ${this.#packetMax} bytes` }
-    return await this.#withTable(connection, () => this.#storeAll(connection, records))
-  }
-
-  /** Makes a table of its own when `work` finds none, and does the work again. */
-  async #withTable<T>(connection: PoolConnection, work: () => Promise<T>): Promise<T> {
-    try {
-      return await work()
-    } catch (error) {
-      if (this.#insert.create === undefined || (error as NodeJS.ErrnoException).errno !== CODES.noSuchTable) throw error
-      await connection.query(this.#insert.create)
-      return await work()
-    }
-  }
-
-  /** Bytes of all values together, if they can be many. */
-  #sizeOf(records: readonly SinkRecord[]): number {
-    const payloads = records.reduce((sum, { payload }) => sum + payload.length, 0)
-    if (payloads < MANY_BYTES) return 0
-    const values = records.flatMap(this.#insert.values)
-    return values.reduce<number>(
-      (sum, value) => sum + (typeof value === 'string' || Buffer.isBuffer(value) ? Buffer.byteLength(value) : 8),
-      0,
-    )
-  }
-
-  /** All or none, except single records that the server refuses. Of several rows it does not say which one is wrong: the runtime looks for it. */
-  async #storeAll(connection: PoolConnection, records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const { rowsMax, values } = this.#insert
-    const isTransaction = records.length > rowsMax
-    const refused: Refusal[] = []
-    if (isTransaction) await connection.query('start transaction')
-    for (let at = 0; at < records.length; at += rowsMax) {
-      const some = records.slice(at, at + rowsMax)
-      try {
-        await this.#execute(connection, rowsText(this.#insert, some.length), some.flatMap(values))
-      } catch (error) {
-        if (!isOfRecord(error)) throw error
-        const { message: reason } = error as Error
-        if (some.length > 1) {
-          if (isTransaction) await connection.query('rollback')
-          return { kind: 'refused', reason }
-        }
-        if (!hasRecord(error, (some[0] as SinkRecord).id)) refused.push({ index: at, reason })
+  /** Stores all records except those it reports as refused, or none. The runtime bisects a multi-row statement that fails. */
+  async #store(connection: SqlConnection, plan: Plan, records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    const batch = encodeEach(records, plan.encode)
+    // The server would close the connection, and may not say why.
+    if (bytesOf(batch.encoded) > plan.packetBytesMax)
+      return { kind: 'refused', reason: `larger than max_allowed_packet of the server, ${plan.packetBytesMax} bytes` }
+    const refused = [...batch.refused]
+    const rowsMax = plan.canRollBack ? this.#insert.rowsMax : 1
+    await connection.query('start transaction')
+    for (let at = 0; at < batch.encoded.length; at += rowsMax) {
+      const rows = batch.encoded.slice(at, at + rowsMax)
+      const failure = await this.#execute(connection, rows)
+      if (failure === undefined) continue
+      const { kind, reason, isApplied } = failure
+      if (rows.length > 1 || kind === 'suspect' || (isApplied && plan.canRollBack)) {
+        await connection.query('rollback')
+        return { kind, reason }
       }
+      refused.push(...rows.map(({ index }) => ({ index, reason })))
     }
-    if (isTransaction) await connection.query('commit')
+    await connection.query('commit')
     return { kind: 'done', refused }
   }
 
-  /** The server puts the values into the statement. */
-  async #execute(connection: PoolConnection, sql: string, values: ReturnType<Insert['values']>): Promise<void> {
-    await connection.execute({ sql, timeout: this.#settings.timeout }, values)
+  /** Undefined if the server has the rows. Rejects if the rows cannot be the cause of an error. */
+  async #execute(connection: SqlConnection, rows: readonly EncodedRow[]): Promise<Failure | undefined> {
+    try {
+      const values = rows.flatMap(({ value }) => value)
+      const { warnings } = await connection.execute(rowsText(this.#insert, rows.length), values)
+      if (warnings === 0) return undefined
+      const listed = await connection.query('show warnings')
+      const altered = listed.find((warning) => OF_RECORD.includes(Number(warning['Code'])))
+      if (altered !== undefined) return { kind: 'refused', reason: String(altered['Message']), isApplied: true }
+      // The list is cut at max_error_count. Smaller batches show the rest.
+      return listed.length < warnings && rows.length > 1 ? { kind: 'refused', reason: 'too many warnings', isApplied: true } : undefined
+    } catch (error) {
+      const kind = recordFault(error)
+      if (kind === undefined) throw error
+      const isRepeat = rows.length === 1 && rows.every(({ record }) => hasRecord(error, record.id))
+      return isRepeat ? undefined : { kind, reason: messageOf(error), isApplied: false }
+    }
   }
 }
 
-async function packetMaxOf(connection: PoolConnection): Promise<number> {
-  const [rows] = await connection.query<RowDataPacket[]>('select @@max_allowed_packet as bytes')
-  return Number(rows[0]?.['bytes'])
-}
-
-async function openPool({ url, tls, ca, timeout }: Settings): Promise<Pool> {
-  const { createPool } = await loadOptional('mysql2', () => import('mysql2/promise'))
-  const pool = createPool({
-    uri: url.replace(/^mariadb:/, 'mysql:'),
-    connectionLimit: CONNECTIONS,
-    connectTimeout: timeout,
-    maxPreparedStatements: PREPARED_MAX,
-    charset: 'utf8mb4',
-    ...((tls || ca !== undefined) && { ssl: { verifyIdentity: true, ...(ca !== undefined && { ca }) } }),
-  })
-  // The pool listens for the first error of a connection only, and one that nobody hears would end the process.
-  pool.pool.on('connection', (connection) => connection.on('error', () => undefined))
-  // Times are written in UTC, whatever the server's own zone is.
-  pool.pool.on('connection', (connection) => connection.query("set time_zone = '+00:00'", () => undefined))
-  return pool
+function bytesOf(rows: readonly EncodedRow[]): number {
+  let bytes = 0
+  for (const row of rows)
+    for (const value of row.value)
+      bytes += VALUE_OVERHEAD_BYTES + (typeof value === 'string' || Buffer.isBuffer(value) ? Buffer.byteLength(value) : 0)
+  return bytes
 }
 
 export const MYSQL_SINK = sinkType({
@@ -171,9 +154,9 @@ export const MYSQL_SINK = sinkType({
   schema: SCHEMA,
   secrets: [],
   batch: ({ table, sql }) => ({ records: insertOf(table, sql).rowsMax === 1 ? SINGLES_MAX : 500, waitMs: 1000 }),
-  open: (settings) => new MysqlSink(settings),
+  open: (settings, services) => new MysqlSink(settings, services),
   preview: ({ table, sql }, record) => {
     const { text, values } = insertOf(table, sql)
-    return { sql: text, values: values(record).map((value) => (Buffer.isBuffer(value) ? { base64: value.toString('base64') } : value)) }
+    return { sql: text, values: values(record).map(previewValue) }
   },
 })

@@ -1,22 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 // The statement that writes a record, and its values: one for a table that the connector makes, or any other.
 
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
-import { type BoundValue, boundValues } from '../statement.ts'
-import { parseTemplate, type Template } from '../template.ts'
+import { type RowInsert, rowInsert, statementText } from '../statement.ts'
+import { type StatementTarget, statementTarget } from '../statement-target.ts'
+import { parseTemplate, type Template, valueAt } from '../template.ts'
 
 export interface Insert {
   readonly sql: Template
-  /** One for each place. */
-  readonly values: readonly ((record: SinkRecord) => BoundValue)[]
+  /** The statement for one record. */
+  readonly text: string
+  /** Undefined for a statement that takes one record at a time. */
+  readonly rows: RowInsert | undefined
+  readonly target: StatementTarget | undefined
+  /** One per placeholder. */
+  readonly values: (record: SinkRecord) => readonly unknown[]
   /** Makes the table. Undefined for a table of somebody else. */
   readonly create: string | undefined
 }
 
 /** `table`: with its schema, when it is in another one than the user's. */
-export const insertOf = (table: string, sql: Template | undefined): Insert =>
-  sql === undefined ? ownInsert(table) : { sql, values: boundValues(sql), create: undefined }
+export const insertOf = (table: string, sql: Template | undefined): Insert => (sql === undefined ? ownInsert(table) : customInsert(sql))
+
+const customInsert = (sql: Template): Insert => ({
+  sql,
+  text: statementText(sql, (number) => `$${number}`),
+  rows: rowInsert(sql),
+  target: statementTarget(sql),
+  values: (record) => sql.places.map((place) => valueAt(place, record)),
+  create: undefined,
+})
 
 /** Names between quotes, so that a table can have the name of a keyword. */
 function ownInsert(table: string): Insert {
@@ -28,12 +43,19 @@ function ownInsert(table: string): Insert {
     `insert into ${name} (id, topic, time, qos, retain, payload, payload_bytes) values (\${id}, \${topic}, \${time}, \${qos}, \${retain}, \${payload}, \${payload}) on conflict do nothing`,
   )
   return {
-    sql,
-    values: [
-      ...boundValues(sql).slice(0, -2),
-      (record) => textOf(record) ?? null,
-      (record) => (textOf(record) === undefined ? record.payload : null),
-    ],
+    ...customInsert(sql),
+    values: (record) => {
+      const text = textOf(record)
+      return [
+        record.id,
+        record.topic,
+        formatRfc3339(record.timeMs),
+        record.qos,
+        record.retain,
+        text,
+        text === undefined ? record.payload : null,
+      ]
+    },
     create: `create table if not exists ${name} (id text primary key, topic text not null, time timestamptz not null, qos smallint not null, retain boolean not null, payload text, payload_bytes bytea)`,
   }
 }

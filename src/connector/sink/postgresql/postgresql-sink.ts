@@ -1,17 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages into tables of PostgreSQL and of what speaks like it, such as TimescaleDB: one statement for a whole batch.
-import type { DatabaseError, Pool, PoolClient } from 'pg'
+// Every batch is an explicit transaction, so a statement that outlives its timeout can never commit.
 import { z } from 'zod'
 import { messageOf } from '#base/error'
-import { loadOptional } from '#base/optional-package'
-import { serverUrl } from '../server.ts'
+import type { SqlConnection } from '#base/port/backends'
+import type { SqlPool } from '#base/port/source-client'
+import { encodeEach } from '../record-error.ts'
+import { AUTHORITY, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type Refusal, type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { type RowInsert, rowInsert, SINGLES_MAX, STATEMENT, statementText } from '../statement.ts'
-import type { Template } from '../template.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { CONNECTIONS_MAX, type EncodedRow, previewValue, SINGLES_MAX, STATEMENT } from '../statement.ts'
+import { readColumns } from './catalog.ts'
 import { type Insert, insertOf } from './insert.ts'
-import { columnsText, valuesText } from './statement-forms.ts'
-import { codeOf, createTable, tryStatement, UNDEFINED_TABLE } from './table.ts'
+import { type Plan, planInsert } from './plan.ts'
+import {
+  INSUFFICIENT_PRIVILEGE,
+  INVALID_TRANSACTION_TERMINATION,
+  outcomeOf,
+  recordFault,
+  type ServerError,
+  sqlState,
+} from './postgresql-error.ts'
+import { valuesText } from './statement-forms.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['postgresql', 'postgres'], 'postgresql://user:password@host:5432/database').describe(
@@ -25,189 +35,149 @@ const SCHEMA = z.strictObject({
   sql: STATEMENT.optional().describe(
     'Statement for each message instead: insert into readings (id, temp) values (${id}, ${payload.temp}) on conflict do nothing',
   ),
-  timeout: DURATION.prefault('30s').describe('A statement without an answer is repeated after this time.'),
+  ca: AUTHORITY,
+  timeout: DURATION.prefault('30s').describe('A statement that takes longer is cancelled and retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-/** One for each lane. */
-const CONNECTIONS_MAX = 4
 /** The protocol counts parameters with two bytes. */
 const PARAMETERS_MAX = 65_535
 /** Of one batch; when there are more, the runtime looks for them. */
 const REFUSED_MAX = 20
+/** The largest value that the server accepts for a timeout. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1
+/** Another connection created the table, its row type or its catalog entry at the same moment. */
+const CREATED_CONCURRENTLY = ['42P07', '42710', '23505']
 
 class PostgresqlSink implements Sink {
-  readonly #settings: Settings
+  readonly #pool: SqlPool
   readonly #insert: Insert
-  /** Undefined for a statement that takes one record at a time. */
-  readonly #rows: RowInsert | undefined
-  /** Records that one statement takes with its values row by row. */
-  readonly #recordsMax: number
-  #pool: Promise<Pool> | undefined
-  /** Takes the values column by column. '' when the server does not take the statement in this form; undefined: it was not asked yet. */
-  #columns: string | undefined
+  readonly #begin: string
+  /** Records per statement in the VALUES form. */
+  readonly #rowsMax: number
+  #cached: { readonly columns: string; readonly plan: Plan } | undefined
 
-  constructor(settings: Settings) {
-    this.#settings = settings
-    this.#insert = insertOf(settings.table, settings.sql)
-    const { sql } = this.#insert
-    this.#rows = rowInsert(sql)
-    this.#recordsMax = this.#rows === undefined ? 1 : Math.floor(PARAMETERS_MAX / sql.places.length)
+  constructor({ url, ca, table, sql, timeout }: Settings, services: SinkServices) {
+    this.#pool = services.sql({ url, authority: ca }, { timeoutMs: timeout, connectionsMax: CONNECTIONS_MAX })
+    this.#insert = insertOf(table, sql)
+    // Releases the locks of a transaction whose connection was lost unnoticed.
+    this.#begin = `begin; set local idle_in_transaction_session_timeout = ${Math.min(Math.ceil(timeout), TIMEOUT_MS_MAX)}`
+    this.#rowsMax = this.#insert.rows === undefined ? 1 : Math.floor(PARAMETERS_MAX / this.#insert.sql.places.length)
   }
 
-  async reach(): Promise<WriteOutcome> {
-    const pool = await this.#opened()
-    const error = await this.#attempt(pool, (client) => this.#prepare(client))
-    return error === undefined ? { kind: 'done' } : judge(error)
+  reach(): Promise<WriteOutcome> {
+    return this.#withPlan(async () => ({ kind: 'done' }))
   }
 
-  async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const pool = await this.#opened()
-    const refused: Refusal[] = []
-    const rest = records.map((record, index) => ({ record, index }))
-    for (;;) {
-      const error = await this.#store(
-        pool,
-        rest.map(({ record }) => record),
-      )
-      if (error === undefined) return { kind: 'done', refused }
-      const outcome = judge(error)
-      const at = outcome.kind === 'refused' && refused.length < REFUSED_MAX ? this.#culprit(error, rest) : -1
-      const [culprit] = at === -1 ? [] : rest.splice(at, 1)
-      if (culprit === undefined) return outcome
-      refused.push({ index: culprit.index, reason: messageOf(error) })
-    }
+  write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    return this.#withPlan((connection, plan) => this.#store(connection, plan, records))
   }
 
   async close(): Promise<void> {
-    await (await this.#pool?.catch(() => undefined))?.end()
+    this.#pool.close()
   }
 
-  #opened(): Promise<Pool> {
-    this.#pool ??= this.#open().catch((error: unknown) => {
-      this.#pool = undefined
-      throw error
-    })
-    return this.#pool
-  }
-
-  async #open(): Promise<Pool> {
-    const { default: pg } = await loadOptional('pg', () => import('pg'))
-    const { url, timeout } = this.#settings
-    const pool = new pg.Pool({
-      connectionString: url,
-      application_name: 'robustmq',
-      max: CONNECTIONS_MAX,
-      connectionTimeoutMillis: timeout,
-      query_timeout: timeout,
-      keepAlive: true,
-    })
-    // Of connections that nobody uses: the next write opens another.
-    pool.on('error', () => undefined)
-    // A connection in use fails its statement, and emits the error too: without a listener that would end the process.
-    pool.on('connect', (client) => client.on('error', () => undefined))
-    return pool
-  }
-
-  /** All or none. Undefined when all are stored, else what is in the way. */
-  async #store(pool: Pool, records: readonly SinkRecord[]): Promise<unknown> {
-    if (records.length === 0) return undefined
-    const store = (): Promise<unknown> =>
-      this.#attempt(pool, (client) => this.#storeAll(client, records), records.length > this.#recordsMax)
-    const error = await store()
-    if (codeOf(error) !== UNDEFINED_TABLE) return error
-    this.#columns = undefined
-    if (this.#insert.create === undefined) return error
-    return (await this.#attempt(pool, (client) => this.#prepare(client))) ?? (await store())
-  }
-
-  /** Undefined when it went well, else what was thrown. */
-  async #attempt(pool: Pool, work: (client: PoolClient) => Promise<void>, isTransaction = false): Promise<unknown> {
-    let client: PoolClient | undefined
+  async #withPlan(work: (connection: SqlConnection, plan: Plan) => Promise<WriteOutcome>): Promise<WriteOutcome> {
     try {
-      client = await pool.connect()
-      await work(client)
-      client.release()
-      return undefined
+      return await this.#pool.use(async (connection) => await work(connection, await this.#plan(connection)))
     } catch (error) {
-      // Closing the connection takes an open transaction back.
-      client?.release(isTransaction || classOf(error) === '')
-      return error
+      this.#cached = undefined
+      return outcomeOf(error)
     }
   }
 
-  /** Throws what the server has against the statement. A table that the connector makes is made when it is missing. */
-  async #prepare(client: PoolClient): Promise<void> {
-    const { create, sql } = this.#insert
-    try {
-      await tryStatement(client, oneText(sql))
-    } catch (error) {
-      if (create === undefined || codeOf(error) !== UNDEFINED_TABLE) throw error
-      await createTable(client, create)
+  /** Reads the columns for every batch, so that ALTER TABLE takes effect at once. Creates the connector's own table if it is missing. */
+  async #plan(connection: SqlConnection): Promise<Plan> {
+    const { target, create } = this.#insert
+    let columns = target === undefined ? [] : await readColumns(connection, target.table)
+    if (columns.length === 0 && target !== undefined && create !== undefined) {
+      await createTable(connection, create)
+      columns = await readColumns(connection, target.table)
     }
+    const key = JSON.stringify(columns)
+    if (this.#cached?.columns !== key) this.#cached = { columns: key, plan: await planInsert(connection, this.#insert, columns) }
+    return this.#cached.plan
   }
 
-  async #storeAll(client: PoolClient, records: readonly SinkRecord[]): Promise<void> {
-    if (this.#rows !== undefined && records.length > 1) {
-      this.#columns ??= (await columnsText(client, this.#rows)) ?? ''
-      const columns = this.#insert.values.map((value) => records.map(value))
-      // In a list, bytes would be read as text.
-      const isPlain = !columns.some((column) => column.some((value) => Buffer.isBuffer(value)))
-      if (this.#columns !== '' && isPlain) {
-        try {
-          await client.query({ name: 'robustmq', text: this.#columns, values: columns })
-          return
-        } catch (error) {
-          // Row by row, the server says which value it was.
-          if (classOf(error) !== '22') throw error
+  /** Stores all records except those it reports as refused, or none. */
+  async #store(connection: SqlConnection, plan: Plan, records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    const batch = encodeEach(records, plan.encode)
+    const [rows, refused] = [[...batch.encoded], [...batch.refused]]
+    let { unnest } = plan
+    while (rows.length > 0) {
+      try {
+        await this.#commit(connection, rows, unnest)
+        break
+      } catch (error) {
+        const [kind, reason] = [recordFault(error), messageOf(error)]
+        if (kind === undefined) throw error
+        await connection.query('rollback')
+        if (kind === 'suspect' || refused.length >= batch.refused.length + REFUSED_MAX) return { kind, reason }
+        // Only the VALUES form has a parameter per record, which the server can name.
+        if (unnest !== undefined && rows.length > 1 && failedParameter(error) !== undefined) unnest = undefined
+        else {
+          const at = this.#culprit(error, rows)
+          const [culprit] = at === -1 ? [] : rows.splice(at, 1)
+          if (culprit === undefined) return { kind, reason }
+          refused.push({ index: culprit.index, reason })
         }
       }
     }
-    if (records.length <= this.#recordsMax) return await this.#run(client, records)
-    await client.query('begin')
-    for (let from = 0; from < records.length; from += this.#recordsMax)
-      await this.#run(client, records.slice(from, from + this.#recordsMax))
-    await client.query('commit')
+    return { kind: 'done', refused }
   }
 
-  async #run(client: PoolClient, records: readonly SinkRecord[]): Promise<void> {
-    const { sql, values } = this.#insert
-    const text = this.#rows === undefined || records.length === 1 ? oneText(sql) : valuesText(this.#rows, records.length)
-    await client.query(
-      text,
-      records.flatMap((record) => values.map((value) => value(record))),
-    )
+  async #commit(connection: SqlConnection, rows: readonly EncodedRow[], unnest: string | undefined): Promise<void> {
+    await connection.query(this.#begin)
+    try {
+      await this.#execute(connection, rows, unnest)
+      await connection.query('commit')
+    } catch (error) {
+      if (rows.length > 1 || sqlState(error) !== INVALID_TRANSACTION_TERMINATION) throw error
+      // A procedure that commits by itself runs only outside a transaction.
+      await connection.query('rollback')
+      await this.#execute(connection, rows, unnest)
+    }
   }
 
-  /** The record that an error is about: the server names the value that it can't read, or shows the row. -1 when it says neither. */
-  #culprit(error: unknown, rest: readonly { readonly record: SinkRecord }[]): number {
-    if (rest.length === 1) return 0
-    const { where = '', detail = '' } = error as DatabaseError
-    const [, parameter] = /parameter \$(\d+)/.exec(where) ?? []
-    if (parameter !== undefined && rest.length <= this.#recordsMax) return Math.floor((Number(parameter) - 1) / this.#insert.values.length)
-    const words = new Set(detail.split(/[^\w-]+/))
-    return rest.findIndex(({ record }) => words.has(record.id))
+  async #execute(connection: SqlConnection, rows: readonly EncodedRow[], unnest: string | undefined): Promise<void> {
+    const insert = this.#insert
+    if (unnest !== undefined && rows.length > 1) {
+      const arrays = insert.sql.places.map((_, at) => rows.map(({ value }) => value[at] ?? null))
+      await connection.execute(unnest, arrays)
+      return
+    }
+    for (let from = 0; from < rows.length; from += this.#rowsMax) {
+      const some = rows.slice(from, from + this.#rowsMax)
+      const values = some.flatMap(({ value }) => value)
+      await connection.execute(insert.rows === undefined ? insert.text : valuesText(insert.rows, some.length), values)
+    }
+  }
+
+  /** The row that an error is about, if the server names its parameter or shows its id. Otherwise -1. */
+  #culprit(error: unknown, rows: readonly EncodedRow[]): number {
+    if (rows.length === 1) return 0
+    const parameter = failedParameter(error)
+    if (parameter !== undefined && rows.length <= this.#rowsMax) return Math.floor((parameter - 1) / this.#insert.sql.places.length)
+    const words = new Set((error as ServerError).detail?.split(/[^\w-]+/))
+    const isShown = ({ record }: EncodedRow): boolean => words.has(record.id)
+    return rows.filter(isShown).length === 1 ? rows.findIndex(isShown) : -1
   }
 }
 
-const oneText = (sql: Template): string => statementText(sql, (number) => `$${number}`)
-
-/** Of SQLSTATE; '' for errors that the server has not sent. */
-function classOf(error: unknown): string {
-  const code = codeOf(error)
-  return typeof code === 'string' && /^[0-9A-Z]{5}$/.test(code) ? code.slice(0, 2) : ''
+/** The number of the parameter that the server could not parse. Anchored, because other lines of the context may quote a payload. */
+function failedParameter(error: unknown): number | undefined {
+  const [, number] = /^unnamed portal parameter \$(\d+)/m.exec((error as ServerError).where ?? '') ?? []
+  return number === undefined ? undefined : Number(number)
 }
 
-/** By the class of SQLSTATE (appendix A of the manual). */
-function judge(error: unknown): WriteOutcome {
-  const code = codeOf(error)
-  const reason = messageOf(error) || String(code)
-  const state = classOf(error)
-  // What is wrong with values, constraints, and limits on what one row may be.
-  if (['21', '22', '23', '44', '54'].includes(state)) return { kind: 'refused', reason }
-  // Login, database, schema, and everything about names and rights.
-  if (code === '08P01' || ['0A', '28', '3D', '3F', '42'].includes(state)) return { kind: 'blocked', reason }
-  return { kind: 'retry', reason }
+async function createTable(connection: SqlConnection, statement: string): Promise<void> {
+  try {
+    await connection.query(statement)
+  } catch (error) {
+    if (CREATED_CONCURRENTLY.includes(sqlState(error))) return
+    if (sqlState(error) === INSUFFICIENT_PRIVILEGE) (error as Error).message += `. Create the table yourself: ${statement}`
+    throw error
+  }
 }
 
 export const POSTGRESQL_SINK = sinkType({
@@ -215,10 +185,10 @@ export const POSTGRESQL_SINK = sinkType({
   summary: 'Writes each message as a row into a table of PostgreSQL or TimescaleDB: its own, mqtt_messages, or yours.',
   schema: SCHEMA,
   secrets: [],
-  batch: ({ table, sql }) => ({ records: rowInsert(insertOf(table, sql).sql) === undefined ? SINGLES_MAX : 2000, waitMs: 1000 }),
-  open: (settings) => new PostgresqlSink(settings),
+  batch: ({ table, sql }) => ({ records: insertOf(table, sql).rows === undefined ? SINGLES_MAX : 2000, waitMs: 1000 }),
+  open: (settings, services) => new PostgresqlSink(settings, services),
   preview: ({ table, sql }, record) => {
-    const { sql: statement, values } = insertOf(table, sql)
-    return { sql: oneText(statement), values: values.map((value) => value(record)) }
+    const { text, values } = insertOf(table, sql)
+    return { sql: text, values: values(record).map(previewValue) }
   },
 })

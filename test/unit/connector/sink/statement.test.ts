@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { boundValues, rowInsert, STATEMENT, statementText } from '../../../../src/connector/sink/statement.ts'
-import type { Template } from '../../../../src/connector/sink/template.ts'
+import { previewValue, rowInsert, STATEMENT, statementText } from '../../../../src/connector/sink/statement.ts'
+import { type Template, valueAt } from '../../../../src/connector/sink/template.ts'
 import { recordOf } from '../sink-record.ts'
 
 const parse = (sql: string): Template => STATEMENT.parse(sql)
@@ -11,7 +11,7 @@ const mark = (number: number): string => `$${number}`
 it('values go beside the statement, with types of their own', () => {
   const statement = parse("insert into t values (${id}, ${payload.temp}, ${payload.at}, 'a', ${payload.none})")
   assert.equal(statementText(statement, mark), "insert into t values ($1, $2, $3, 'a', $4)")
-  const values = boundValues(statement).map((value) => value(recordOf('t', { temp: 20.5, at: { x: [1] } })))
+  const values = statement.places.map((place) => previewValue(valueAt(place, recordOf('t', { temp: 20.5, at: { x: [1] } }))))
   assert.deepEqual(values, ['7a7a7a7a-3-42', 20.5, '{"x":[1]}', null])
 })
 
