@@ -112,8 +112,12 @@ export function fitsFloat(text: string, bits: 32 | 64): boolean {
   if (String(nearest) === text) return true
   const decimal = parseDecimal(text)
   if (decimal === undefined || decimal.digits === '') return true
-  const stored = decimal.digits.length > DIGITS_MAX ? undefined : parseDecimal(nearest.toExponential(decimal.digits.length - 1))
-  return stored?.digits === decimal.digits && stored.exponent === decimal.exponent
+  const printsAs = (digits: string, exponent: number): boolean => {
+    const stored = digits.length > DIGITS_MAX ? undefined : parseDecimal(nearest.toExponential(digits.length - 1))
+    return stored?.digits === digits && stored.exponent === exponent
+  }
+  // C's printf rounds a tie to even, whereas `toExponential` rounds it up.
+  return printsAs(decimal.digits, decimal.exponent) || printsAs(`${decimal.digits}5`, decimal.exponent - 1)
 }
 
 /** Rewrites 21.0 and 1e3, which PostgreSQL's integer types reject. */

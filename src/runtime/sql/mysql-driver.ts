@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // MySQL and MariaDB through `mysql2`. Values always go through server-side prepared statements.
+import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import type { ExecuteValues, ResultSetHeader, RowDataPacket, SslOptions } from 'mysql2/promise'
 import { loadOptional } from '#base/optional-package'
@@ -22,10 +23,10 @@ export const MYSQL_DRIVER: Driver = {
   readOnlyQuery: "select concat(@@read_only) not in ('0', 'OFF') as read_only",
   async connect(address, signal, { createSocket, timeoutMs, isWriter }) {
     const { default: mysql } = await loadOptional('mysql2', () => import('mysql2/promise'))
-    signal.throwIfAborted()
     const [base, parameters] = splitParameters(address.url.replace(/^mariadb:/, 'mysql:'))
-    const ssl = sslOptions(address, parameters)
-    for (const name of [...SSL_MODE_PARAMETERS, 'target_session_attrs']) parameters.delete(name)
+    const ssl = await sslOptions(address, parameters)
+    for (const name of [...SSL_MODE_PARAMETERS, 'ssl-ca', 'target_session_attrs']) parameters.delete(name)
+    signal.throwIfAborted()
     const socket = createSocket()
     signal.addEventListener('abort', () => socket.destroy(), { once: true })
     const connection = await mysql.createConnection({
@@ -69,8 +70,10 @@ export const MYSQL_DRIVER: Driver = {
 }
 
 /** Undefined leaves TLS to the `ssl` parameter of mysql2. */
-function sslOptions({ authority, requiresTls }: DatabaseAddress, parameters: URLSearchParams): SslOptions | undefined {
+async function sslOptions({ authority, requiresTls }: DatabaseAddress, parameters: URLSearchParams): Promise<SslOptions | undefined> {
   if (authority !== undefined) return { ca: authority }
+  const caFile = parameters.get('ssl-ca')
+  if (caFile !== null) return { ca: await readFile(caFile) }
   if (requiresTls === true || parameters.get('ssl') === 'true') return {}
   const mode = SSL_MODE_PARAMETERS.map((name) => parameters.get(name)).find((value) => value !== null)
   if (mode === undefined || parameters.has('ssl') || /^(disable|prefer)/i.test(mode)) return undefined

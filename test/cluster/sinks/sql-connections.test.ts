@@ -113,6 +113,7 @@ test('connections to MariaDB', async (context) => {
   await context.test('the certificate must match the host', async (part) => {
     const query = "select variable_value as v from information_schema.session_status where variable_name = 'ssl_version'"
     const trusting = `${url}?ssl=${encodeURIComponent(JSON.stringify({ ca }))}`
+    assert.match(await lookUp(`${url}?ssl-ca=${authority.cert}`, query), /^TLS/)
     assert.match(await lookUp(trusting, query), /^TLS/)
     assert.match(await lookUp(byName(trusting), query), /does not match/)
     assert.match(await lookUp(`${url}?ssl-mode=REQUIRED`, query), /^TLS/)

@@ -44,6 +44,8 @@ type Settings = z.output<typeof SCHEMA>
 const PARAMETERS_MAX = 65_535
 /** Of one batch; when there are more, the runtime looks for them. */
 const REFUSED_MAX = 20
+/** Array elements have to be escaped, which for larger batches would block the event loop. */
+const UNNEST_BYTES_MAX = 1024 * 1024
 /** The largest value that the server accepts for a timeout. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 /** Another connection created the table, its row type or its catalog entry at the same moment. */
@@ -103,7 +105,7 @@ class PostgresqlSink implements Sink {
   async #store(connection: SqlConnection, plan: Plan, records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const batch = encodeEach(records, plan.encode)
     const [rows, refused] = [[...batch.encoded], [...batch.refused]]
-    let { unnest } = plan
+    let unnest = records.reduce((bytes, { payload }) => bytes + payload.length, 0) > UNNEST_BYTES_MAX ? undefined : plan.unnest
     while (rows.length > 0) {
       try {
         await this.#commit(connection, rows, unnest)
