@@ -12,8 +12,8 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Hashing } from '#base/port/hashing'
 import type { Logger } from '#base/port/logger'
-import type { Value } from '#base/value/value'
 import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/source-client'
+import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 
 /** A message on its way to a target. */

@@ -3,7 +3,7 @@
 import type { SqlValue } from '#base/port/backends'
 import { stringifyValue } from '#base/value/json'
 import { isExactNumber } from '#base/value/value'
-import type { SinkRecord } from './sink.ts'
+import type { Encoded } from './record-error.ts'
 import { placeName, TEMPLATE, type Template } from './template.ts'
 
 /** Refuses places between quotes: the server would take the mark that stands for a value as text. */
@@ -27,12 +27,7 @@ export const SINGLES_MAX = 100
 export const CONNECTIONS_MAX = 4
 
 /** The values of one record, ready to bind. */
-export interface EncodedRow {
-  /** The record's position in the batch. */
-  readonly index: number
-  readonly record: SinkRecord
-  readonly value: readonly SqlValue[]
-}
+export type EncodedRow = Encoded<readonly SqlValue[]>
 
 /** A value as a dry run shows it: objects and arrays as JSON text, bytes in base64, null for a missing value. */
 export function previewValue(value: unknown): unknown {

@@ -88,6 +88,12 @@ test('messages reach MariaDB once each, and its answers say what has to change',
     assert.equal((await ask('select count(*) as n from counts'))[0]?.['n'], 2)
   })
 
+  await part('an unknown error code makes the batch suspect', async (at) => {
+    await ask("create procedure store(n int) signal sqlstate 'ZZ123' set message_text = 'odd', mysql_errno = 30001")
+    const sink = await openSink(at, MYSQL_SINK, { url, sql: 'call store(${payload.temp})' })
+    assert.deepEqual(await sink.write([recordAt(1)]), { kind: 'suspect', reason: 'odd' })
+  })
+
   await part('a payload that no packet can hold is refused alone', async (at) => {
     const sink = await openSink(at, MYSQL_SINK, { url })
     const records = [recordAt(20), recordAt(21, 'x'.repeat(1_200_000))]

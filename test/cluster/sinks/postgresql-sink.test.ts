@@ -96,8 +96,18 @@ test('messages reach PostgreSQL once each, and its answers say what has to chang
       (await ask('select temp from rooms order by place')).map(({ temp }) => temp),
       [1, 3, 6],
     )
-    // The server does not say which text is too long.
-    assert.equal((await sink.write([recordAt(7), recordAt(8, { temp: 8, note: 'too long' })])).kind, 'refused')
+    const tooLong = await sink.write([recordAt(7), recordAt(8, { temp: 8, note: 'too long' })])
+    assert.deepEqual(tooLong.kind === 'done' && tooLong.refused?.map(({ index }) => index), [1])
+  })
+
+  await part('an unknown error code makes the batch suspect, and a procedure may commit by itself', async (at) => {
+    await ask('create table called (n int)')
+    await ask(`create procedure store(n int) language plpgsql as
+      $$ begin if n = 2 then raise exception 'odd' using errcode = 'ZZ123'; end if; insert into called values (n); commit; end $$`)
+    const sink = await openSink(at, POSTGRESQL_SINK, { url, sql: 'call store(${payload.temp})' })
+    assert.deepEqual(await sink.write([recordAt(2)]), { kind: 'suspect', reason: 'odd' })
+    assert.deepEqual(await sink.write([recordAt(1)]), { kind: 'done', refused: [] })
+    assert.deepEqual(await ask('select n from called'), [{ n: 1 }])
   })
 
   await part('statements that take no lists of values work, too', async (at) => {

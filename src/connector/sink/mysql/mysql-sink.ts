@@ -98,15 +98,14 @@ class MysqlSink implements Sink {
 
   /** Stores all records except those it reports as refused, or none. The runtime bisects a multi-row statement that fails. */
   async #store(connection: SqlConnection, plan: Plan, records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const batch = encodeEach(records, plan.encode)
+    const { encoded, refused } = encodeEach(records, plan.encode)
     // The server would close the connection, and may not say why.
-    if (bytesOf(batch.encoded) > plan.packetBytesMax)
+    if (bytesOf(encoded) > plan.packetBytesMax)
       return { kind: 'refused', reason: `larger than max_allowed_packet of the server, ${plan.packetBytesMax} bytes` }
-    const refused = [...batch.refused]
     const rowsMax = plan.canRollBack ? this.#insert.rowsMax : 1
     await connection.query('start transaction')
-    for (let at = 0; at < batch.encoded.length; at += rowsMax) {
-      const rows = batch.encoded.slice(at, at + rowsMax)
+    for (let at = 0; at < encoded.length; at += rowsMax) {
+      const rows = encoded.slice(at, at + rowsMax)
       const failure = await this.#execute(connection, rows)
       if (failure === undefined) continue
       const { kind, reason, isApplied } = failure

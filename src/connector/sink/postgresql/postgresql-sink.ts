@@ -103,8 +103,8 @@ class PostgresqlSink implements Sink {
 
   /** Stores all records except those it reports as refused, or none. */
   async #store(connection: SqlConnection, plan: Plan, records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const batch = encodeEach(records, plan.encode)
-    const [rows, refused] = [[...batch.encoded], [...batch.refused]]
+    const { encoded: rows, refused } = encodeEach(records, plan.encode)
+    const refusedMax = refused.length + REFUSED_MAX
     let unnest = records.reduce((bytes, { payload }) => bytes + payload.length, 0) > UNNEST_BYTES_MAX ? undefined : plan.unnest
     while (rows.length > 0) {
       try {
@@ -114,7 +114,7 @@ class PostgresqlSink implements Sink {
         const [kind, reason] = [recordFault(error), messageOf(error)]
         if (kind === undefined) throw error
         await connection.query('rollback')
-        if (kind === 'suspect' || refused.length >= batch.refused.length + REFUSED_MAX) return { kind, reason }
+        if (kind === 'suspect' || refused.length >= refusedMax) return { kind, reason }
         // Only the VALUES form has a parameter per record, which the server can name.
         if (unnest !== undefined && rows.length > 1 && failedParameter(error) !== undefined) unnest = undefined
         else {

@@ -56,7 +56,7 @@ test('the MySQL sink keeps the sink contract on MariaDB', async (context) => {
     async poison(options) {
       const destination = await table(options, 'blob', '${payload}', 'v')
       await ask(`create trigger ${options.name} before insert on ${options.name} for each row
-        if new.v = 'poison' then signal sqlstate 'ZZ123' set message_text = 'implausible', mysql_errno = 30001; end if`)
+        if new.v = 'poison' then signal sqlstate '45000' set message_text = 'implausible', mysql_errno = 30001; end if`)
       return { ...destination, payload: 'poison', reason: /implausible/ }
     },
     // The table has no key, so a timed-out statement that commits later would leave duplicates.

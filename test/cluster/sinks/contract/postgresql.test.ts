@@ -39,7 +39,7 @@ const COLUMNS: ColumnCases = {
 const SCHEMA = `create domain celsius as numeric(4,1);
   create type state as enum ('on', 'off');
   create function reject() returns trigger language plpgsql as
-    $$ begin if new.v = 'poison' then raise exception 'implausible' using errcode = 'ZZ123'; end if; return new; end $$`
+    $$ begin if new.v = 'poison' then raise exception 'implausible'; end if; return new; end $$`
 
 async function adapterFor(context: TestContext, serverPort: number, sinkPort: number): Promise<SinkAdapter> {
   const ask = await postgresqlSession(context, serverPort)
