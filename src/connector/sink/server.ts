@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isLinkLocal } from '#base/ip-network'
+import { hostUrls } from '#base/text/host-urls'
 import type { WriteOutcome } from './sink.ts'
 
 /** An address such as 'redis://USER:PASSWORD@HOST:PORT/0', in one of the `schemes`. It may name several hosts, with commas between them. */
@@ -17,6 +18,12 @@ export const serverUrl = (schemes: readonly string[], example: string): z.ZodTyp
       if (local !== undefined) check.addIssue(`${local} is an address that only this machine and its neighbours know`)
     })
     .meta({ examples: [example] })
+
+/** For a URL that lists one or more hosts. The message does not quote it, since it may hold a password. */
+export const hostListDefects = (url: string): string[] =>
+  hostUrls(url).every((each) => URL.canParse(each))
+    ? []
+    : ['url: expected HOST or HOST:PORT, with commas between several; in a password write / ? # as %2F %3F %23']
 
 export const AUTHORITY = z
   .string()

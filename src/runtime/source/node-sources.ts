@@ -18,9 +18,9 @@ import type {
 } from '#base/port/source-client'
 import { NodeHttp } from '../node-http.ts'
 import { openSocket } from '../socket/outgoing-socket.ts'
+import { openSqlPool } from '../sql/connect-sql.ts'
 import { LdapSource } from './ldap-source.ts'
 import { publicKey } from './public-key.ts'
-import { openSqlPool } from '../sql/connect-sql.ts'
 import { RedisSource } from './redis-source.ts'
 import { SqlSource } from './sql-source.ts'
 

@@ -6,7 +6,7 @@ import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
 import type { SqlPool } from '#base/port/source-client'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, serverUrl } from '../server.ts'
+import { AUTHORITY, hostListDefects, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { CONNECTIONS_MAX, type EncodedRow, previewValue, SINGLES_MAX, STATEMENT } from '../statement.ts'
@@ -152,6 +152,7 @@ export const MYSQL_SINK = sinkType({
   summary: 'Writes each message as a row into a table of MySQL or MariaDB: its own, mqtt_messages, or yours.',
   schema: SCHEMA,
   secrets: [],
+  defects: ({ url }) => hostListDefects(url),
   batch: ({ table, sql }) => ({ records: insertOf(table, sql).rowsMax === 1 ? SINGLES_MAX : 500, waitMs: 1000 }),
   open: (settings, services) => new MysqlSink(settings, services),
   preview: ({ table, sql }, record) => {

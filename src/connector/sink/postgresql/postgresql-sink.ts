@@ -6,7 +6,7 @@ import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
 import type { SqlPool } from '#base/port/source-client'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, serverUrl } from '../server.ts'
+import { AUTHORITY, hostListDefects, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { CONNECTIONS_MAX, type EncodedRow, previewValue, SINGLES_MAX, STATEMENT } from '../statement.ts'
@@ -187,6 +187,7 @@ export const POSTGRESQL_SINK = sinkType({
   summary: 'Writes each message as a row into a table of PostgreSQL or TimescaleDB: its own, mqtt_messages, or yours.',
   schema: SCHEMA,
   secrets: [],
+  defects: ({ url }) => hostListDefects(url),
   batch: ({ table, sql }) => ({ records: insertOf(table, sql).rows === undefined ? SINGLES_MAX : 2000, waitMs: 1000 }),
   open: (settings, services) => new PostgresqlSink(settings, services),
   preview: ({ table, sql }, record) => {

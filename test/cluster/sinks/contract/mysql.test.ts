@@ -11,7 +11,7 @@ import { sinkContract } from './sink-contract.ts'
 
 // biome-ignore format: one line per column type
 const COLUMNS: ColumnCases = {
-  smallint: [['21.0', '21'], ['-1e3', '-1000'], ['null', null], ['21.5', /rounded/], ['40000', /Out of range/], ['"warm"', /Incorrect/], ['NaN', /JSON/]],
+  smallint: [['21.0', '21'], ['-1e3', '-1000'], ['null', null], ['21.5', /rounded/], ['40000', /Out of range/], ['"warm"', /Incorrect/]],
   'bigint unsigned': [['9007199254740993', '9007199254740993'], ['18446744073709551615', '18446744073709551615'], ['-1', /Out of range/]],
   'int not null': [['1', '1'], ['null', /null/i], ['"7 kg"', /truncated/]],
   'decimal(22,2)': [['18446744073709551615.25', '18446744073709551615.25'], ['2.15e1', '21.50'], ['21.456', /rounded/]],

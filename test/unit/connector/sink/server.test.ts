@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { connectionOutcome, serverUrl } from '../../../../src/connector/sink/server.ts'
+import { connectionOutcome, hostListDefects, serverUrl } from '../../../../src/connector/sink/server.ts'
 
 it('an address has one of the schemes, and leads to no neighbour on the cable', () => {
   const url = serverUrl(['redis', 'rediss'], 'redis://host')
@@ -20,4 +20,10 @@ it('a certificate that nobody trusts and a missing package are no matter of time
     kind: 'retry',
     reason: 'ECONNREFUSED',
   })
+})
+
+it('a malformed host list is a defect', () => {
+  for (const hosts of ['a', 'a:1,b', 'a:1, [::1]:2', '%2Frun%2Fpostgresql'])
+    assert.deepEqual(hostListDefects(`postgresql://u:p,w@${hosts}/d`), [])
+  for (const hosts of ['a:1,', 'a:1;b:2', 'a,b:99999']) assert.match(hostListDefects(`postgresql://u:p@${hosts}/d`).join(), /^url: /, hosts)
 })
