@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How far a shared group has got in one log: where it reads on, and which records are with somebody. Pure bookkeeping.
 import { assert } from '#base/assert'
+import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
 
 export class ShareCursor {
@@ -10,8 +11,10 @@ export class ShareCursor {
   next: Position
   /** Handed out and not finished, or to be handed out again. */
   readonly #open: Set<Position>
-  /** To be handed out again, ascending. What has been finished since may be among them. */
-  #returned: Position[] = []
+  /** Requeued positions. Those that have been finished since stay until `returned` reaches them. */
+  readonly #returned = new Set<Position>()
+  /** Orders `#returned`, so that the cost of requeueing hardly depends on the backlog. Stale and repeated entries are dropped when they surface. */
+  readonly #order = new Heap<Position>((a, b) => a < b)
 
   constructor(next: Position, open: readonly Position[], live: boolean) {
     this.next = next
@@ -24,7 +27,7 @@ export class ShareCursor {
   }
 
   get hasReturned(): boolean {
-    return this.#returned.length > 0
+    return this.#returned.size > 0
   }
 
   isOpen(position: Position): boolean {
@@ -49,25 +52,35 @@ export class ShareCursor {
   }
 
   handBack(positions: readonly Position[]): void {
-    const waiting = new Set(this.#returned)
-    for (const position of positions) if (this.#open.has(position)) waiting.add(position)
-    this.#returned = [...waiting].sort((a, b) => a - b)
+    for (const position of positions) {
+      if (!this.#open.has(position) || this.#returned.has(position)) continue
+      this.#returned.add(position)
+      this.#order.push(position)
+    }
   }
 
   /** The first records to be handed out again. They stay until `took` names them. */
   returned(count: number): readonly Position[] {
-    this.#returned = this.#returned.filter((position) => this.#open.has(position))
-    return this.#returned.slice(0, count)
+    const first: Position[] = []
+    while (first.length < count) {
+      const position = this.#order.pop()
+      if (position === undefined) break
+      if (!this.#open.has(position)) this.#returned.delete(position)
+      else if (this.#returned.has(position) && position !== first.at(-1)) first.push(position)
+    }
+    for (const position of first) this.#order.push(position)
+    return first
   }
 
   /** These are with somebody again, or gone. */
   took(positions: ReadonlySet<Position>): void {
-    this.#returned = this.#returned.filter((position) => !positions.has(position))
+    for (const position of positions) this.#returned.delete(position)
+    while (this.#order.size > 0 && !this.#returned.has(this.#order.peek() as Position)) this.#order.pop()
   }
 
   /** The group has caught up with the log. */
   goLive(end: Position): void {
-    assert(this.#returned.length === 0 && this.next >= end, 'a group is fed live when nothing is left to be read')
+    assert(this.#returned.size === 0 && this.next >= end, 'a group is fed live when nothing is left to be read')
     this.live = true
   }
 
