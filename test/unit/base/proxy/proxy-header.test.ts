@@ -77,3 +77,44 @@ it('decides mutated headers within its limit, and alike however they are split',
   }
   assert.deepEqual([...kinds].sort(), ['complete', 'malformed', 'missing'])
 })
+
+/** A view of `bytes` that counts every byte that is read, decoded or handed out as a slice. Any other access fails. */
+function metered(bytes: Buffer, charge: (count: number) => void): Buffer {
+  const charged = <T>(result: T, count: number): T => {
+    charge(count)
+    return result
+  }
+  const members: Readonly<Record<string, unknown>> = {
+    length: bytes.length,
+    readUInt8: (at: number) => charged(bytes.readUInt8(at), 1),
+    readUInt16BE: (at: number) => charged(bytes.readUInt16BE(at), 2),
+    subarray: (start: number, end: number) => charged(bytes.subarray(start, end), end - start),
+    toString: (encoding: BufferEncoding, start: number, end: number) => charged(bytes.toString(encoding, start, end), end - start),
+  }
+  return new Proxy(bytes, { get: (_, key: string) => members[key] ?? charged(bytes.readUInt8(Number(key)), 1) })
+}
+
+it('does constant work, and makes its caller buffer a bounded amount, whatever a header announces', () => {
+  const random = new SimRandom(2)
+  const kinds = new Set<string>()
+  for (let round = 0; round < 5_000; round++) {
+    const input = Buffer.alloc(
+      random.pick([random.range(1, 200), PROXY_HEADER_BYTES_MAX, 70_000]),
+      random.pick([' ', ':', '1', '\r', '\0']),
+    )
+    const [header] = random.pick(VALID)
+    header.copy(input, 0, 0, random.range(0, 2 * header.length))
+    if (input.length >= 16 && random.chance(0.3)) input.writeUInt16BE(random.range(0, 0xffff), 14)
+    let touched = 0
+    const result = parseProxyHeader(
+      metered(input, (count) => {
+        touched += count
+      }),
+    )
+    kinds.add(result.kind)
+    assert.ok(touched <= 256, `round ${round} touched ${touched} bytes`)
+    assert.ok(JSON.stringify(result).length <= 128, `round ${round} retains too much`)
+    if (result.kind === 'incomplete') assert.ok(input.length < PROXY_HEADER_BYTES_MAX)
+  }
+  assert.equal(kinds.size, 4)
+})
