@@ -4,12 +4,12 @@
 /** A filter without wildcards names exactly one topic. */
 export const hasWildcard = (filter: string): boolean => filter.includes('+') || filter.includes('#')
 
+const MISPLACED_WILDCARD = /[^/][+#]|\+[^/]|#./s
+
 /** Whether wildcards stand alone in their level and '#' is last [MQTT-4.7.1-1] [MQTT-4.7.1-2]. Encoding and length are the codec's concern. */
 export function isValidFilter(filter: string): boolean {
   if (filter.length === 0) return false
-  if (!hasWildcard(filter)) return true
-  const levels = filter.split('/')
-  return levels.every((level, at) => level === '+' || (level === '#' && at === levels.length - 1) || !hasWildcard(level))
+  return !hasWildcard(filter) || !MISPLACED_WILDCARD.test(filter)
 }
 
 /** Bytes of a topic or filter: MQTT and records write the length with two bytes. */
@@ -47,6 +47,12 @@ export function matches(filter: string, topic: string): boolean {
 const levelEnd = (text: string, from: number): number => {
   const at = text.indexOf('/', from)
   return at === -1 ? text.length : at
+}
+
+export function countLevels(filter: string): number {
+  let levels = 1
+  for (let at = filter.indexOf('/'); at !== -1; at = filter.indexOf('/', at + 1)) levels++
+  return levels
 }
 
 /** The levels before the first wildcard, with the slash after them: what every matching topic begins with, or equals without that slash. */

@@ -89,6 +89,18 @@ test('filters beyond those of one SUBSCRIBE, and subscriptions beyond those of t
   assert.ok((await reached(server, 'subscriptions_total')) >= 3)
 })
 
+test('very deep filters beyond the budget of one SUBSCRIBE are refused with 0x97, and oversized properties with 0x95', async (context) => {
+  const server = await serve(context)
+  const { client } = await RawClient.connect(server.port, 'deep', { protocolVersion: 5 })
+  const subscriptions = Array.from({ length: 275 }, (_, at) => ({ topic: `${at}${'/+'.repeat(255)}`, qos: 0 as const }))
+  client.send({ cmd: 'subscribe', messageId: 1, subscriptions })
+  assert.deepEqual((await client.next('suback')).granted, [...new Array(273).fill(0), 0x97, 0x97])
+  await server.untilWritten('more than 65536 levels')
+  const userProperties = { note: new Array(17).fill('a'.repeat(65_000)) }
+  client.send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['a'], properties: { userProperties } })
+  assert.equal((await client.next('disconnect')).reasonCode, 0x95)
+})
+
 test('while the disk is nearly full publishers wait and consumers go on; when there is room, nothing was lost', async (context) => {
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), config: '', context })
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')

@@ -47,6 +47,7 @@ export const PROBLEM = Object.freeze({
   propertyValue: forbidden('A property has a value that is not allowed.'),
   propertyDirection: forbidden('A property is in the packet that only servers send.'),
   userProperties: refused(REASON.quotaExceeded, 'The packet has more than 65,535 user properties.'),
+  propertiesSize: refused(REASON.packetTooLarge, 'The properties of a packet other than PUBLISH are larger than 1 MiB.'),
   topicAliasZero: refused(REASON.topicAliasInvalid, 'The topic alias is zero [MQTT-3.3.2-8].'),
   responseTopic: malformed('The response topic is empty or has a wildcard in it [MQTT-3.3.2-14].'),
 

@@ -142,7 +142,7 @@ export async function prepareSubscriptions(
     const refusal =
       unable ||
       refuse(session, named, known ? 0 : count) ||
-      (!known && isNodeFull(session) ? REASON.quotaExceeded : REASON.success) ||
+      (!known && isNodeFull(session, filter) ? REASON.quotaExceeded : REASON.success) ||
       (named.exclusive ? await claimExclusive(session, filter) : REASON.success)
     if (refusal !== REASON.success) {
       reasonCodes.push(refusal)

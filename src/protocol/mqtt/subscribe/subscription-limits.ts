@@ -1,31 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
 // How much of a SUBSCRIBE is looked at, and how many subscriptions a node can carry.
+import { countLevels } from '#base/topic-filter'
 import { REASON, type SubscribePacket } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { type NamedRequest, nameRequest } from './subscription-name.ts'
 
-/** What packets ask for, in order. What comes after the filters that one packet may have is refused without a look at it. */
+/** Every level is a node in the subscription tries, so a few thousand very deep filters would fill the heap. */
+const LEVEL_BYTES = 512
+const ORDINARY_LEVELS = 16
+/** Levels beyond the ordinary ones, summed over the filters of one SUBSCRIBE. */
+const EXTRA_LEVELS_MAX = 65_536
+
+/** What packets ask for, in order. What comes after the filters or levels that one packet may have is refused without a look at it. */
 export function* requestsOf(session: SessionCore, packets: readonly SubscribePacket[]): Generator<NamedRequest> {
-  const { config, metrics } = session.context
-  const { subscribeFiltersMax } = config
+  const { config, metrics, refusals } = session.context
   for (const { filters, identifier } of packets) {
-    if (filters.length > subscribeFiltersMax) metrics.limits.subscribe_filters.add(1)
+    let extraLevels = 0
+    let excess: string | undefined
     for (const [at, request] of filters.entries()) {
-      yield at < subscribeFiltersMax
+      if (excess === undefined) {
+        extraLevels += Math.max(0, countLevels(request.filter) - ORDINARY_LEVELS)
+        excess = excessOf(at >= config.subscribeFiltersMax, extraLevels)
+      }
+      yield excess === undefined
         ? nameRequest(session, request, identifier)
         : { request, exclusive: false, identifier, refusal: REASON.quotaExceeded }
     }
+    if (excess === undefined) continue
+    metrics.limits.subscribe_filters.add(1)
+    refusals.refused(session.access.principal, `a subscription is refused: its SUBSCRIBE has ${excess}`)
   }
+}
+
+function excessOf(hasTooManyFilters: boolean, extraLevels: number): string | undefined {
+  if (hasTooManyFilters) return 'more filters than mqtt.subscribe_filters_max'
+  return extraLevels > EXTRA_LEVELS_MAX
+    ? `more than ${EXTRA_LEVELS_MAX} levels beyond the first ${ORDINARY_LEVELS} of each filter`
+    : undefined
 }
 
 /** What a subscription costs at most, with a filter of usual length. */
 const SUBSCRIPTION_BYTES = 2_048
 
 /** Whether the node takes no further subscription. */
-export function isNodeFull({ context, access }: SessionCore): boolean {
+export function isNodeFull({ context, access }: SessionCore, filter: string): boolean {
   const { table, shares, config, metrics, heapRoom, refusals } = context
   const isFull = table.size + shares.memberCount >= config.subscriptionsTotalMax
-  if (!isFull && heapRoom.take(SUBSCRIPTION_BYTES)) return false
+  if (!isFull && heapRoom.take(Math.max(SUBSCRIPTION_BYTES, filter.length + LEVEL_BYTES * countLevels(filter)))) return false
   metrics.limits[isFull ? 'subscriptions_total' : 'heap'].add(1)
   const reason = isFull
     ? 'the node has as many as it may have (mqtt.subscriptions_total_max)'

@@ -46,7 +46,7 @@ export const SCENARIOS: readonly Scenario[] = [
   sends('retained PUBLISH of 15 MiB', 'puback', () => publish('large', NO_PROPERTIES, 15 * MIB)),
   sends('PUBLISH with 65,535 user properties, 15 MiB', 'puback', () => publish('properties', userProperties('ä'.repeat(115)), 1)),
   sends('PUBLISH to 256 levels, 64 KiB', 'puback', () => publish(`${'a'.repeat(254)}/`.repeat(255), NO_PROPERTIES, 1)),
-  sends('SUBSCRIBE with 65,535 user properties, 15 MiB', 'suback', () => subscribe(filters(1, ''), userProperties('ä'.repeat(115)))),
+  sends('SUBSCRIBE with 65,535 user properties, 1 MiB', 'suback', () => subscribe(filters(1, ''), userProperties('ä'.repeat(5)))),
   sends('UNSUBSCRIBE of 100,000 filters, 15 MiB', 'unsuback', () =>
     packet(0xa2, [PACKET_ID, NO_PROPERTIES, ...filters(100_000, '/+'.repeat(75))]),
   ),

@@ -7,6 +7,8 @@ import { isForwardedProperty, isNumberProperty, PROPERTY, type PropertyCursor } 
 import { isText, levelCount, type TopicLimits, topicProblem } from '../text.ts'
 
 const EMPTY = Buffer.alloc(0)
+/** These properties are decoded in one go, unlike those of a PUBLISH, which are passed on as bytes. */
+const PROPERTY_BYTES_MAX = 1024 * 1024
 
 /** The properties of one packet, by identifier. Forwarded ones other than user properties are left in their bytes. */
 export class PropertyValues {
@@ -100,9 +102,12 @@ export class FieldReader {
   filter(): string {
     const start = this.#content()
     const end = this.#at
-    if (!isText(this.bytes, start, end)) return this.#decode(start, end, PROBLEM.text)
-    const isTooDeep = levelCount(this.bytes, start, end) > this.#limits.topicLevelsMax
-    return this.#decode(start, end, isTooDeep ? PROBLEM.filterShape : undefined)
+    const filter = this.#decode(start, end, undefined)
+    // A packet may hold 16 MiB of filters, so their bytes are walked only when a cheap test leaves doubt.
+    if ((filter.includes('\0') || filter.includes('\ufffd')) && !isText(this.bytes, start, end)) this.fail(PROBLEM.text)
+    const { topicLevelsMax } = this.#limits
+    if (end - start >= topicLevelsMax && levelCount(this.bytes, start, end) > topicLevelsMax) this.fail(PROBLEM.filterShape)
+    return this.problem === undefined ? filter : ''
   }
 
   /** A section of properties. The cursor is left as the walk ended. */
@@ -110,7 +115,13 @@ export class FieldReader {
     const values = new PropertyValues()
     if (this.problem !== undefined) return values
     const cursor = this.#cursor
-    if (cursor.open(this.bytes, this.#at, this.#end, allowed)) while (cursor.next()) values.add(cursor, this.bytes)
+    if (cursor.open(this.bytes, this.#at, this.#end, allowed)) {
+      if (cursor.sectionEnd - cursor.sectionStart > PROPERTY_BYTES_MAX) {
+        this.fail(PROBLEM.propertiesSize)
+        return values
+      }
+      while (cursor.next()) values.add(cursor, this.bytes)
+    }
     if (cursor.problem === undefined) this.#at = cursor.sectionEnd
     else this.fail(cursor.problem)
     return values
