@@ -36,9 +36,9 @@ async function main(command: Command): Promise<void> {
       say(`${command.problem} (robustmq --help shows the options)`)
       return process.exit(EXIT.usage)
     case 'ctl':
-      return process.exit((await administer(command)) ? EXIT.clean : EXIT.failure)
+      return await flushAndExit((await administer(command)) ? EXIT.clean : EXIT.failure)
     case 'shell':
-      return process.exit(await runAdminCommand(command.words, shell()))
+      return await flushAndExit(await runAdminCommand(command.words, shell()))
     case 'ctl-misused':
       say(command.problem)
       process.stderr.write(CTL_USAGE)
@@ -57,9 +57,8 @@ async function main(command: Command): Promise<void> {
     case 'check':
       return process.exit((await check(command)) ? EXIT.clean : EXIT.usage)
     case 'print-config':
-      // What is long and goes into a pipe is not written at once, and an exit would cut it off.
-      await new Promise((resolve) => process.stdout.write(renderEffective(load(command).settings), resolve))
-      return process.exit(EXIT.clean)
+      process.stdout.write(renderEffective(load(command).settings))
+      return await flushAndExit(EXIT.clean)
     case 'run': {
       const loaded = await loadAll(command)
       if (command.createSecret) await createSecret(loaded.config.cluster)
@@ -197,6 +196,12 @@ function isLong({ file }: ConfigOptions): boolean {
     // Whoever reads the file says why it cannot be read.
     return false
   }
+}
+
+/** Long output to a pipe is written asynchronously, and an immediate exit would truncate it. */
+async function flushAndExit(code: number): Promise<never> {
+  await new Promise((resolve) => process.stdout.write('', resolve))
+  process.exit(code)
 }
 
 function shell(): Shell {

@@ -2,7 +2,7 @@
 // Calls of the admin API, and its failures in words that say what to do.
 
 import type { HttpOutcome } from '#base/port/http'
-import { parseJson } from '#base/text/json'
+import { valueOrUndefined } from '#base/value/json'
 import { printable } from '../text/terminal-text.ts'
 import type { Command } from './command.ts'
 import { optionsOf } from './command-line.ts'
@@ -121,7 +121,7 @@ function unreachable(url: string, reason: string): string {
 }
 
 function jsonOf({ contentType, body }: Extract<HttpOutcome, { kind: 'answered' }>): unknown {
-  return /\bjson\b/.test(contentType) ? parseJson(body) : undefined
+  return /\bjson\b/.test(contentType) ? valueOrUndefined(body) : undefined
 }
 
 const failed = (problem: string, code: string): Answer => ({ kind: 'failed', problem, isUsage: false, code })

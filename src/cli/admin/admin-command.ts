@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Carries out one command of `robustmq ctl`, from its words to the exit code. Results go to standard output, everything else to standard error.
+
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
+import { withDoubles } from '#base/value/value'
 import type { Aggregate } from '#contract/client/search-client'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'
@@ -159,7 +161,7 @@ async function showSeries(shell: Shell, target: Target, command: Command, values
     const query = { ...call.query, partial: true, ...(after !== undefined && { after }) }
     const answer = await callAdmin(shell, target, command, { ...call, query })
     if (answer.kind === 'failed') return fail(shell, answer)
-    const { data, meta } = answer.reply as SeriesPart
+    const { data, meta } = withDoubles(answer.reply) as SeriesPart
     parts.add(data, meta.fn)
     skipped += meta.skipped
     after = meta.next

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Text of others in a terminal. Client ids, topics and payloads are any text, and a terminal obeys some of it: whatever is no visible character is written as an
 // escape, so that it moves no cursor, changes no colour, and does not pass for another line.
+import { stringifyValue } from '#base/value/json'
 
 /**
  * Controls (C0, DEL, C1), marks that change the direction of text, invisible characters, line and paragraph separators, tags, and halves of surrogate
@@ -18,7 +19,7 @@ export const printable = (text: string): string => text.replace(NOT_SHOWN, (char
 
 /** JSON, on one line. Any reader of JSON gets back the same text. */
 export const printableJson = (value: unknown): string =>
-  JSON.stringify(value ?? null).replace(NOT_SHOWN, (character) =>
+  stringifyValue(value ?? null).replace(NOT_SHOWN, (character) =>
     Array.from({ length: character.length }, (_, at) => unit(character.charCodeAt(at))).join(''),
   )
 

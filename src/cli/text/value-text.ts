@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Values of the admin API as people read them. All texts are printable.
-import { isJsonObject } from '#base/text/json'
+
 import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
+import { isValueObject } from '#base/value/value'
 import { Table } from './table.ts'
 import { printable, printableJson } from './terminal-text.ts'
 
@@ -29,7 +30,7 @@ export function cellText(value: unknown, form: ValueForm, nowMs: number): string
 
 /** One thing with all that is known of it: a line for each value, and a small block for what has parts. */
 export function recordText(record: unknown, nowMs: number, indent = ''): string {
-  if (!isJsonObject(record)) return `${indent}${plainText(record)}\n`
+  if (!isValueObject(record)) return `${indent}${plainText(record)}\n`
   const entries = Object.entries(record)
   const width = Math.max(0, ...entries.map(([name]) => printable(name).length))
   return entries.map(([name, value]) => memberText(`${indent}${printable(name).padEnd(width)}`, name, value, nowMs, `${indent}  `)).join('')
@@ -38,15 +39,15 @@ export function recordText(record: unknown, nowMs: number, indent = ''): string 
 function memberText(label: string, name: string, value: unknown, nowMs: number, indent: string): string {
   if (Array.isArray(value)) {
     if (value.length === 0) return `${label}  none\n`
-    if (value.every((item) => !isJsonObject(item) && !Array.isArray(item))) {
+    if (value.every((item) => !isValueObject(item) && !Array.isArray(item))) {
       return value.length === 1
         ? `${label}  ${plainText(value[0])}\n`
         : `${label.trimEnd()}\n${value.map((item) => `${indent}${plainText(item)}\n`).join('')}`
     }
     return `${label.trimEnd()}\n${listText(value, indent)}`
   }
-  if (isJsonObject(value)) {
-    const isFlat = Object.values(value).every((item) => typeof item !== 'object' || item === null)
+  if (isValueObject(value)) {
+    const isFlat = Object.values(value).every((item) => !isValueObject(item) && !Array.isArray(item))
     return isFlat ? `${label}  ${inlineText(value)}\n` : `${label.trimEnd()}\n${recordText(value, nowMs, indent)}`
   }
   const ago = name.endsWith('At') ? agoText(value, nowMs) : undefined
@@ -56,9 +57,9 @@ function memberText(label: string, name: string, value: unknown, nowMs: number, 
 
 /** A line for each entry. Several that have the same parts make a table. */
 function listText(entries: readonly unknown[], indent: string): string {
-  const records = entries.filter(isJsonObject)
+  const records = entries.filter(isValueObject)
   const names = Object.keys(records[0] ?? {})
-  const isTable = records.length > 1 && entries.every((entry) => isJsonObject(entry) && Object.keys(entry).join() === names.join())
+  const isTable = records.length > 1 && entries.every((entry) => isValueObject(entry) && Object.keys(entry).join() === names.join())
   if (!isTable) return entries.map((entry) => `${indent}${inlineText(entry)}\n`).join('')
   const isNumber = (name: string): boolean => records.every((record) => typeof record[name] === 'number')
   const headings = names.map((name) => ({ text: printable(name), isNumber: isNumber(name) }))
@@ -67,7 +68,7 @@ function listText(entries: readonly unknown[], indent: string): string {
 }
 
 const inlineText = (value: unknown): string =>
-  isJsonObject(value)
+  isValueObject(value)
     ? Object.entries(value)
         .map(([name, item]) => `${printable(name)} ${plainText(item)}`)
         .join(', ')
@@ -82,7 +83,7 @@ function plainText(value: unknown): string {
     if (value.length === 0) return '-'
     return value.every((item) => typeof item !== 'object') ? value.map(plainText).join(', ') : printableJson(value)
   }
-  return isJsonObject(value) ? tableText(value) : String(value)
+  return isValueObject(value) ? tableText(value) : String(value)
 }
 
 /** As it is written on the command line: filter=sensors/# max_age=1h */
