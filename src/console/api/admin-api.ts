@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls of the admin API. Addresses are relative to the page, so that a proxy may serve it below any path.
+
 import type { LoginAnswer, Role } from './answers.ts'
+import { parseResponse } from './exact-json.ts'
 
 /** An answer other than success: a problem document (RFC 9457), or none at all. */
 export class ApiFailure extends Error {
@@ -138,7 +140,10 @@ interface RequestOptions {
 async function call<T>(method: string, path: string, options: RequestOptions): Promise<T> {
   const response = await request(method, path, options)
   if (!response.ok) throw await failureOf(response)
-  return (await response.json().catch(() => undefined)) as T
+  return (await response
+    .text()
+    .then((json) => parseResponse(path, json))
+    .catch(() => undefined)) as T
 }
 
 async function request(method: string, path: string, { token, body, signal }: RequestOptions): Promise<Response> {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A payload as text, whatever it is: people look at all kinds.
+
 import type { Payload } from '../api/answers.ts'
+import { indented } from '../api/exact-json.ts'
 import { formatBytes } from './format.ts'
 
 export const PAYLOAD_FORMS = [
@@ -32,8 +34,8 @@ export function PayloadBlock({ of }: { readonly of: Payload }) {
 }
 
 function textOf({ payload, payloadEncoding }: Payload, isWhole: boolean): string {
-  if (payloadEncoding === 'json') return JSON.stringify(payload, undefined, isWhole ? 2 : undefined)
   const text = String(payload)
+  if (payloadEncoding === 'json' && isWhole) return indented(text)
   return payloadEncoding === 'hex' && isWhole ? hexLines(text) : text
 }
 

@@ -178,7 +178,7 @@ describe('the pages of the admin port', () => {
       ['Retained', '{"watts": 230}'],
       ['Delayed', 'plant/shift'],
       ['Configuration', 'http_port'],
-      ['Access', 'There are no users'],
+      ['Access', 'There are no users. Listeners accept connections from this machine only.'],
       ['MQTT client', 'mqtt.ws_port = 8083'],
       ['Cluster', 'have a leader'],
     ] as const) {
@@ -194,6 +194,16 @@ describe('the pages of the admin port', () => {
       await (await client(context, 'comes-late', 3)).endAsync()
       assert.ok(await page.getByRole('link', { name: 'comes-late' }).first().isVisible())
     })
+  })
+
+  it('shows the numbers of a JSON payload digit for digit', async (context) => {
+    const payload = '{"payload":[8121069193333309404,21.0,{}],"note":"a\\",:"}'
+    await (await client(context, 'exact')).publishAsync('exact', payload, { qos: 1 })
+    const page = await open(context, '/#/topics/exact?payload=json')
+    await logIn(page)
+    await page.getByText(payload).click()
+    const lines = ['{', '  "payload": [', '    8121069193333309404,', '    21.0,', '    {}', '  ],', '  "note": "a\\",:"', '}']
+    assert.equal(await page.locator('pre.payload').textContent(), lines.join('\n'))
   })
 
   it('makes a connector, shows what a message would become, and what it has carried', async (context) => {

@@ -12,6 +12,7 @@ import { Search, searched } from '../../part/search.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome } from '../../part/title.tsx'
 import { may, type PageProps } from '../page.ts'
+import { NoUsers } from './no-users.tsx'
 
 export function Users({ api, role, place: { query } }: PageProps) {
   const username = searched(query, 'name', true)
@@ -49,11 +50,7 @@ export function Users({ api, role, place: { query } }: PageProps) {
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
       )}
       <Beginning of={users.value} />
-      {users.value && found.length === 0 && (
-        <p class="empty">
-          {username === undefined ? 'There are no users: everybody may connect, from this machine only.' : 'No user fits.'}
-        </p>
-      )}
+      {users.value && found.length === 0 && <p class="empty">{username === undefined ? <NoUsers api={api} /> : 'No user fits.'}</p>}
     </>
   )
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates or changes a connector. What it asks for follows from the type; a try shows what a message would become.
+
 import { useRef, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Connector, ConnectorType } from '../../api/answers.ts'
+import { indented } from '../../api/exact-json.ts'
 import type { Acting } from '../../part/act.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { readSettings, type Settings, SettingsFields } from './settings-fields.tsx'
@@ -115,7 +117,8 @@ function freeName(type: string, names: readonly string[]): string {
 
 interface Preview {
   readonly isCarried: boolean
-  readonly result?: unknown
+  /** JSON text. */
+  readonly result?: string
 }
 
 /** Sends nothing to the target. */
@@ -129,7 +132,7 @@ function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn:
       const fields = new FormData(form)
       const asked = { settings: settingsIn(fields), topic: textIn(fields, 'tryTopic') ?? 'test', payload: String(fields.get('tryPayload')) }
       const { isCarried, result } = await api.send<Preview>('POST', '/connector-preview', asked)
-      setOutcome(isCarried ? JSON.stringify(result, undefined, 2) : 'This message is not carried.')
+      setOutcome(isCarried ? indented(result ?? '') : 'This message is not carried.')
     } catch (failure) {
       setOutcome((failure as Error).message)
     }

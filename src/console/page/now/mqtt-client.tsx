@@ -221,7 +221,7 @@ const ReceivedList = ({ messages }: { readonly messages: readonly Received[] }) 
 function payloadOf(bytes: Uint8Array): Payload {
   const common = { payloadBytes: bytes.length }
   try {
-    return { ...common, payload: new TextDecoder('utf-8', { fatal: true }).decode(bytes), payloadEncoding: 'text' }
+    return { ...common, payload: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes), payloadEncoding: 'text' }
   } catch {
     return { ...common, payload: [...bytes].map((byte) => byte.toString(16).padStart(2, '0')).join(''), payloadEncoding: 'hex' }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What schemas can say, in words: their languages, what becomes of messages that do not fit, and what new versions must fit.
+import { indented, isJson } from '../../api/exact-json.ts'
 
 export const SCHEMA_TYPES = [
   ['json', 'JSON Schema'],
@@ -44,15 +45,4 @@ export const wordsOf = (value: string, all: readonly (readonly [value: string, w
   all.find(([one]) => one === value)?.[1] ?? value
 
 /** JSON that stands in one line, in several; other text as it is. */
-export function readable(schema: string): string {
-  if (schema.includes('\n')) return schema
-  try {
-    const text = JSON.stringify(JSON.parse(schema), undefined, 2)
-    // Large numbers would lose digits.
-    return squeezed(text) === squeezed(schema) ? text : schema
-  } catch {
-    return schema
-  }
-}
-
-const squeezed = (text: string): string => text.replace(/\s/g, '')
+export const readable = (schema: string): string => (!schema.includes('\n') && isJson(schema) ? indented(schema) : schema)

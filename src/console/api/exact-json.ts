@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// JSON whose numbers keep their digits: 64-bit ids and "21.0" are shown as the device sent them.
+import type { Payload } from './answers.ts'
+
+/** In valid JSON: a string, a bare word or number, an empty container, or punctuation. */
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[^\s"[\]{},:]+|\[\s*\]|\{\s*\}|\S/g
+/** Deeper levels are not indented further, or the output would grow quadratically. */
+const INDENT_MAX = 40
+
+const depthChange = (token: string): number => (token === '{' || token === '[' ? 1 : token === '}' || token === ']' ? -1 : 0)
+
+/** Changes nothing but the whitespace of valid JSON. */
+export function indented(json: string): string {
+  let depth = 0
+  let text = ''
+  for (const [token] of json.matchAll(TOKEN)) {
+    const change = depthChange(token)
+    depth += change
+    const newLine = `\n${'  '.repeat(Math.min(depth, INDENT_MAX))}`
+    if (change < 0) text += newLine + token
+    else if (change > 0 || token === ',') text += token + newLine
+    else text += token === ':' ? ': ' : token
+  }
+  return text
+}
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Parses a response of the API. A payload in the encoding "json" and the result of a connector preview are returned as their JSON text. */
+export function parseResponse(path: string, json: string): unknown {
+  if (path === '/connector-preview') return JSON.parse(quoteMembers(json, 'result'))
+  if (!/^\/(messages|retained)\b/.test(path)) return JSON.parse(json)
+  return JSON.parse(quoteMembers(json, 'payload'), function (this: Payload, name, value) {
+    return name === 'payload' && this.payloadEncoding !== 'json' ? JSON.parse(value) : value
+  })
+}
+
+/** Replaces the value of each outermost member of this name with a string that holds its text. */
+function quoteMembers(json: string, name: string): string {
+  let text = ''
+  let copied = 0
+  let previous = ''
+  /** Within the value that is being replaced. */
+  let depth: number | undefined
+  for (const { 0: token, index } of json.matchAll(TOKEN)) {
+    const end = index + token.length
+    if (depth !== undefined) depth += depthChange(token)
+    const begins = depth === undefined && token === ':' && previous === `"${name}"`
+    previous = token
+    if (!begins && depth !== 0) continue
+    text += begins ? json.slice(copied, end) : JSON.stringify(json.slice(copied, end))
+    copied = end
+    depth = begins ? 0 : undefined
+  }
+  return text + json.slice(copied)
+}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the absence of users means, which depends on the addresses that the brokers listen on.
+import type { AdminApi } from '../../api/admin-api.ts'
+import type { ListAnswer, MemberAnswer } from '../../api/answers.ts'
+import { usePolled } from '../../api/polled.ts'
+
+const CLIENT_LISTENER = /^(mqtt|ws|kafka)/
+const LOOPBACK = / (127(\.\d+){3}|\[::1\]|localhost):\d+/
+
+export function NoUsers({ api }: { readonly api: AdminApi }) {
+  const nodes = usePolled('listeners', 10_000, () => api.get<ListAnswer<MemberAnswer>>('/nodes'))
+  return <>There are no users. {reachOf(nodes.value?.data ?? [])}</>
+}
+
+function reachOf(nodes: readonly MemberAnswer[]): string {
+  const listeners = nodes.flatMap(({ addresses = [] }) => addresses).filter((address) => CLIENT_LISTENER.test(address))
+  const exposed = new Set(listeners.filter((address) => !LOOPBACK.test(address)))
+  if (exposed.size > 0)
+    return `Other machines can reach ${[...exposed].join(', ')}. Where anonymous clients are allowed, anyone may connect.`
+  return listeners.length > 0 && nodes.every(({ answers }) => answers) ? 'Listeners accept connections from this machine only.' : ''
+}
