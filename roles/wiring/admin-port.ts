@@ -4,12 +4,17 @@ import { adminTlsOf, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { CertificateFiles, CertificateWatch } from '#broker'
-import { HttpsFront, NodeFileReader } from '#runtime'
+import { descriptorLimit, HttpsFront, NodeFileReader, shareDescriptors } from '#runtime'
 import type { HttpServerOptions } from '#server'
 
 export function adminPortOf(ports: Pick<Ports, 'clock' | 'logger'>, config: Config): HttpServerOptions {
   const settings = adminTlsOf(config)
-  return { host: config.httpHost, port: config.httpPort, ...(settings && { tls: composeTls(ports, settings) }) }
+  return {
+    host: config.httpHost,
+    port: config.httpPort,
+    connectionsMax: shareDescriptors(descriptorLimit()).admin,
+    ...(settings && { tls: composeTls(ports, settings) }),
+  }
 }
 
 function composeTls(ports: Pick<Ports, 'clock' | 'logger'>, settings: TlsSettings): NonNullable<HttpServerOptions['tls']> {

@@ -106,6 +106,7 @@ export function composeAdmin(
     clock,
     logger,
     identify: (...request) => access.identify(...request),
+    watchCallers: (changed) => access.watch(changed),
     addressOf: (context) => relayedAddressOf(context) ?? addressOf((context.env as HttpBindings).incoming),
     commandLineOf,
     takesMessages: ingest !== undefined,

@@ -5,12 +5,16 @@ import { readFileSync, statSync } from 'node:fs'
 export interface Descriptors {
   /** Tables that RocksDB keeps open. */
   readonly tables: number
+  /** Connections to the admin port. */
+  readonly admin: number
   /** Sockets of clients. */
   readonly sockets: number
 }
 
-/** For the write-ahead log, idle and busy files of logs, certificates, the admin server, other nodes and what Node.js itself opens. */
-const REST_COUNT = 256
+/** For the write-ahead log, idle and busy files of logs, certificates, other nodes and what Node.js itself opens. */
+const REST_COUNT = 192
+const ADMIN_MIN = 64
+const ADMIN_MAX = 512
 const TABLES_MIN = 32
 const TABLES_MAX = 1000
 /** Of a limit so low that the reserve would leave nothing. */
@@ -18,7 +22,8 @@ const SOCKETS_SHARE_MIN = 0.25
 
 export function shareDescriptors(limit: number): Descriptors {
   const tables = Math.max(TABLES_MIN, Math.min(TABLES_MAX, Math.floor(limit / 16)))
-  return { tables, sockets: Math.max(Math.floor(limit * SOCKETS_SHARE_MIN), limit - REST_COUNT - tables) }
+  const admin = Math.max(ADMIN_MIN, Math.min(ADMIN_MAX, Math.floor(limit / 16)))
+  return { tables, admin, sockets: Math.max(Math.floor(limit * SOCKETS_SHARE_MIN), limit - REST_COUNT - tables - admin) }
 }
 
 /** Linux says from 6.2 on how many there are, without a list of them; 0 elsewhere. */

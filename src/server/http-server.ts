@@ -10,6 +10,7 @@ import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { answerInTurn } from './answer-in-turn.ts'
+import { limitConnections } from './connection-limit.ts'
 
 /** Against peers that open connections and say little: health checks and scrapes are few and short. */
 const LIMITS = {
@@ -19,8 +20,7 @@ const LIMITS = {
   connectionsCheckingInterval: 1_000,
   maxHeaderSize: 16 * 1024,
 } as const
-/** One more closes the connection that has been waiting for a request for longest, so that whoever asks is heard. */
-const CONNECTIONS_MAX = 64
+const DEFAULT_CONNECTIONS_MAX = 64
 /** What requests under way get to finish when the node stops. */
 const STOP_GRACE_MS = 1000
 /** A port that only a connection holds is tried again so often, for a little longer than systems keep the port of one that has ended. */
@@ -45,6 +45,7 @@ export interface HttpServerOptions {
   readonly host: string
   /** 0 lets the system choose. */
   readonly port: number
+  readonly connectionsMax?: number
   readonly tls?: HttpTls
   /** For a start that waits when no process listens at the port, and only a connection of this machine has it. */
   readonly whenHeld?: { readonly logger: Logger; nobodyListens(host: string, port: number): Promise<boolean> }
@@ -70,7 +71,7 @@ export class HttpServer implements Component {
     // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
     server.maxHeadersCount = 0
     answerInTurn(server, new LoopShare(clock, SHARE_MS))
-    makeRoom(server)
+    limitConnections(server, options.connectionsMax ?? DEFAULT_CONNECTIONS_MAX)
     this.#endTunnels = options.openTunnel?.(server) ?? (() => undefined)
     this.#server = server
   }
@@ -136,32 +137,4 @@ export class HttpServer implements Component {
     })
     bound.cancel()
   }
-}
-
-/** What is needed of a socket. */
-interface Peer {
-  destroy(): unknown
-  once(event: 'close', closed: () => void): unknown
-}
-
-/** Peers that keep connections open and ask nothing, or ask slowly, must not keep others from asking. */
-function makeRoom(server: HttpListener): void {
-  /** Those that have waited for a request for longest come first. */
-  const open = new Set<Peer>()
-  const answering = new Set<Peer>()
-  server.on('connection', (peer: Peer) => {
-    open.add(peer)
-    peer.once('close', () => open.delete(peer))
-    if (open.size <= CONNECTIONS_MAX) return
-    const [oldest = peer] = open
-    const idlest = [...open].find((other) => !answering.has(other)) ?? peer
-    ;(idlest === peer ? oldest : idlest).destroy()
-  })
-  server.on('request', ({ socket: peer }, response) => {
-    answering.add(peer)
-    response.once('close', () => {
-      answering.delete(peer)
-      if (open.delete(peer)) open.add(peer)
-    })
-  })
 }

@@ -3,7 +3,7 @@
 import { HIDDEN, type Tables } from './key.ts'
 import { type ConfigProblem, type Source, showShape, showValue } from './problem.ts'
 import { rowPath, snakeCase } from './schema.ts'
-import { nearest } from './text/nearest.ts'
+import { nearest, SUGGESTIONS_MAX } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
 import { spelling } from './text/plain.ts'
 
@@ -92,7 +92,7 @@ class TableNames {
       }
       const place = { path: `${rowPath(this.#path, index)}.${known ?? key}`, value: known === undefined ? undefined : HIDDEN }
       const expected = known === undefined ? undefined : 'one value: the key is there in another spelling, too'
-      const meant = known === undefined ? nearest(key, this.#names) : undefined
+      const meant = known === undefined && this.#problems.length < SUGGESTIONS_MAX ? nearest(key, this.#names) : undefined
       this.#problems.push({ ...place, expected, nearest: meant, source: this.#sourceOf(index, key) })
     }
     return written

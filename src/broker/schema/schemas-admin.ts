@@ -4,7 +4,9 @@ import { z } from 'zod'
 import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/section/payload-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { LoopShare } from '#base/pace/loop-share'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { decodePayload, GIVEN_PAYLOAD } from '#contract/http/given-payload'
 import { type ApiRoute, COUNT_GIVEN, FIRST_QUERY, firstOf, listOf, route, TIME, withField } from '#contract/http/route'
 import type { SchemaGuards } from './schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'
@@ -53,8 +55,8 @@ const SUMMARY = z
 const ADDED = z.object({ name: NAME, version: VERSION_NUMBER, id: ID, type: TYPE, createdAt: TIME })
 const VERSION = ADDED.extend({ schema: z.string() }).meta({ id: 'SchemaVersion' })
 
-export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
-  return [...readRoutes(registry, guards), ...changeRoutes(registry), ...deleteRoutes(registry, guards), checkRoute(registry)]
+export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards, share: LoopShare): readonly ApiRoute[] {
+  return [...readRoutes(registry, guards), ...changeRoutes(registry), ...deleteRoutes(registry, guards), checkRoute(registry, share)]
 }
 
 function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
@@ -172,7 +174,7 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
   ]
 }
 
-const checkRoute = (registry: SchemaRegistry): ApiRoute =>
+const checkRoute = (registry: SchemaRegistry, share: LoopShare): ApiRoute =>
   route(
     {
       method: 'post',
@@ -181,16 +183,14 @@ const checkRoute = (registry: SchemaRegistry): ApiRoute =>
       summary: 'Say whether a payload fits a schema, and publish nothing',
       role: 'viewer',
       params: z.object({ name: NAME }),
-      body: z.strictObject({
-        payload: z.string().default(''),
-        payloadEncoding: z.enum(['plain', 'base64']).default('plain'),
-      }),
+      body: z.strictObject(GIVEN_PAYLOAD).meta({ examples: [{ payload: '21.5' }] }),
+      verbatimMember: 'payload',
       reply: z.object({ fits: z.boolean(), problem: z.string().optional() }),
       failures: [ERROR_CODES.notFound],
     },
-    async ({ params: { name }, body: { payload, payloadEncoding } }) => {
+    async ({ params: { name }, body }) => {
+      const bytes = await decodePayload(body, share)
       subjectOf(registry, name)
-      const bytes = Buffer.from(payload, payloadEncoding === 'base64' ? 'base64' : 'utf8')
       await registry.prepare(name)
       const problem = registry.obstacleOf(name) ?? registry.check(name, bytes, 0, bytes.length)?.problem
       return problem === undefined ? { fits: true } : { fits: false, problem }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The part of a broker in the admin API: gives each resource what it asks, of all nodes.
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { EveryNode } from '#contract/client/cluster/every-node'
@@ -118,7 +119,7 @@ export function brokerRoutes(
     seriesRoute(searches, clock),
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed),
-    ...schemaRoutes(shown.schemas, shown.guards),
+    ...schemaRoutes(shown.schemas, shown.guards, new LoopShare(clock)),
     ...userRoutes(managed, file, ports, () => allClients.anonymousCount()),
     ...ruleRoutes(managed, file),
     ...banRoutes(managed, clock),

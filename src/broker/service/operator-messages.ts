@@ -2,10 +2,19 @@
 // Messages that operators publish and look at: the same logs as for clients, without a session.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { isValidTopic, matches } from '#base/topic-filter'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
-import type { MessageClient, MessagePage, MessageProperties, NewMessage, ReadStart, StoredMessage } from '#contract/client/message-client'
+import {
+  type MessageClient,
+  type MessageExcerpt,
+  type MessagePage,
+  type MessageProperties,
+  type NewMessage,
+  PAGE_BYTES_MAX,
+  type ReadStart,
+} from '#contract/client/message-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { storedMessageOf } from '#contract/record/stored-message'
 import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#messaging'
@@ -14,6 +23,25 @@ import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#
 const READ_BYTES_MAX = 1024 * 1024
 /** Records at the end of a log that are looked through first for the newest messages; then eight times as many, and so on. */
 const NEWEST_SPAN = 256
+
+/** What a decoded user property takes on the heap besides its text. */
+const USER_PROPERTY_BYTES = 100
+
+interface PageRequest {
+  readonly filter: string
+  readonly limit: number
+  readonly payloadBytesMax: number
+}
+
+/** A message with the memory that it holds. */
+interface Entry extends MessageExcerpt {
+  readonly heldBytes: number
+}
+
+interface Reading {
+  readonly messages: readonly Entry[]
+  readonly next: Position
+}
 
 /** How far reading has got, by log. Logs that are not there begin at their first message. */
 type Places = Map<LogId, Position>
@@ -29,6 +57,7 @@ export class OperatorMessages implements MessageClient {
   readonly #router: Pick<ShardRouter, 'shard'>
   readonly #store: ShardStore
   readonly #clock: Clock
+  readonly #share: LoopShare
   readonly #levelsMax: () => number
   readonly #properties: PropertyCodec
 
@@ -44,6 +73,7 @@ export class OperatorMessages implements MessageClient {
     this.#router = router
     this.#store = store
     this.#clock = clock
+    this.#share = new LoopShare(clock)
     this.#levelsMax = levelsMax
     this.#properties = properties
   }
@@ -71,24 +101,25 @@ export class OperatorMessages implements MessageClient {
     if (outcome.kind === 'unknown') throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
   }
 
-  async read(filter: string, start: ReadStart, limit: number): Promise<MessagePage> {
+  async read(filter: string, start: ReadStart, limit: number, payloadBytesMax: number): Promise<MessagePage> {
+    const page = { filter, limit, payloadBytesMax }
     const logs = this.#store
       .logs()
       .filter(({ topic }) => topic === undefined || matches(filter, topic))
       .map(({ id }) => id)
-    const found: StoredMessage[] = []
+    const found: Entry[] = []
     const places: Places = new Map()
     for (const log of logs) {
       const from = start.kind === 'newest' ? undefined : await this.#placeOf(log, start)
-      const reading = from === undefined ? await this.#readNewest(log, filter, limit) : await this.#readFrom(log, from, filter, limit)
+      const reading = from === undefined ? await this.#readNewest(log, page) : await this.#readFrom(log, from, page)
       found.push(...reading.messages)
       places.set(log, reading.next)
+      found.sort((a, b) => a.storedMs - b.storedMs || a.log - b.log || a.offset - b.offset)
+      if (start.kind === 'newest') keepNewest(found, limit)
+      else for (const left of found.splice(fittingCount(found, limit)).reverse()) places.set(left.log, left.offset)
+      await this.#share.enter()
     }
-    found.sort((a, b) => a.storedMs - b.storedMs || a.log - b.log || a.offset - b.offset)
-    if (found.length <= limit) return { messages: found, next: writePlaces(places) }
-    if (start.kind === 'newest') return { messages: found.slice(-limit), next: writePlaces(places) }
-    for (const { log, offset } of found.slice(limit).reverse()) places.set(log, offset)
-    return { messages: found.slice(0, limit), next: writePlaces(places) }
+    return { messages: found, next: writePlaces(places) }
   }
 
   async #placeOf(log: LogId, start: Exclude<ReadStart, { readonly kind: 'newest' }>): Promise<Position> {
@@ -104,41 +135,68 @@ export class OperatorMessages implements MessageClient {
     }
   }
 
-  async #readFrom(log: LogId, from: Position, filter: string, limit: number): Promise<{ messages: StoredMessage[]; next: Position }> {
+  async #readFrom(log: LogId, from: Position, { filter, limit, payloadBytesMax }: PageRequest): Promise<Reading> {
     const request = { log, from, filters: [filter], bytesMax: READ_BYTES_MAX, recordsMax: limit }
     const { batches, next } = await this.#store.read(request)
-    const messages = batches.flatMap((batch) => this.#messagesOf(log, batch))
+    const messages = await this.#entriesOf(log, batches, payloadBytesMax)
     const beyond = messages[limit]
     return { messages: messages.slice(0, limit), next: beyond?.offset ?? next }
   }
 
   /** The last messages of a log: looks further and further back until there are enough. */
-  async #readNewest(log: LogId, filter: string, limit: number): Promise<{ messages: StoredMessage[]; next: Position }> {
+  async #readNewest(log: LogId, { filter, limit, payloadBytesMax }: PageRequest): Promise<Reading> {
     const { first, end } = this.#store.extent(log)
     for (let span = Math.max(NEWEST_SPAN, limit); ; span *= 8) {
       const from = Math.max(first, end - span)
-      const messages: StoredMessage[] = []
+      let messages: Entry[] = []
+      let isFull = false
       let next = from
       while (next < end) {
         const reading = await this.#store.read({ log, from: next, filters: [filter], bytesMax: READ_BYTES_MAX })
-        for (const batch of reading.batches) messages.push(...this.#messagesOf(log, batch))
-        if (messages.length > limit) messages.splice(0, messages.length - limit)
+        messages = messages.concat(await this.#entriesOf(log, reading.batches, payloadBytesMax))
+        if (keepNewest(messages, limit)) isFull = true
         next = reading.next
         if (reading.atEnd) break
       }
-      if (messages.length >= limit || from === first) return { messages, next }
+      if (isFull || messages.length >= limit || from === first) return { messages, next }
     }
   }
 
-  #messagesOf(log: LogId, batch: RecordBatch): readonly StoredMessage[] {
+  async #entriesOf(log: LogId, batches: readonly RecordBatch[], payloadBytesMax: number): Promise<readonly Entry[]> {
     const cursor = new RecordCursor()
-    const messages: StoredMessage[] = []
+    const entries: Entry[] = []
     const described = this.#store.describe(log) ?? { id: log }
-    cursor.reset(batch)
-    while (cursor.next()) messages.push(storedMessageOf(described, batch, cursor, (headers) => this.#properties.decode(headers)))
-    return messages
+    for (const batch of batches) {
+      cursor.reset(batch)
+      while (cursor.next()) {
+        let headerBytes = 0
+        const message = storedMessageOf(described, batch, cursor, (headers) => {
+          headerBytes = headers.length
+          return this.#properties.decode(headers)
+        })
+        // A copy, so that the page does not keep whole batches in memory.
+        const payload = Buffer.from(message.payload.subarray(0, payloadBytesMax))
+        const heldBytes =
+          message.topic.length + payload.length + headerBytes + USER_PROPERTY_BYTES * (message.properties.userProperties?.length ?? 0)
+        entries.push({ ...message, payload, payloadBytes: message.payload.length, heldBytes })
+        await this.#share.enter()
+      }
+    }
+    return entries
   }
 }
+
+/** How many of the first entries fit on a page. */
+function fittingCount(entries: readonly Entry[], limit: number): number {
+  let count = 0
+  for (let bytes = 0; count < Math.min(limit, entries.length) && bytes < PAGE_BYTES_MAX; count++)
+    bytes += (entries[count] as Entry).heldBytes
+  return count
+}
+
+/** Drops the oldest entries until the rest fit on a page. True when it dropped any. */
+const keepNewest = (entries: Entry[], limit: number): boolean =>
+  entries.splice(0, entries.length - fittingCount(entries.toReversed(), limit)).length > 0
 
 /** places := place ('.' place)*        place := log '-' position, both in base 36 */
 const writePlaces = (places: Places): string =>

@@ -116,12 +116,17 @@ export class ConnectorService {
   }
 
   /** The newest first. Undefined when there is no such connector. */
-  async deadLetters(name: string, limit: number): Promise<readonly Letter[] | undefined> {
+  async deadLetters<T>(name: string, limit: number, excerptOf: (letter: Letter) => T): Promise<readonly T[] | undefined> {
     if (!this.#connectors.known.has(name)) return undefined
     const box = this.#connectors.letterBox(name)
     const places = [...(await box.places()).values()].slice(-limit).reverse()
-    const letters = await Promise.all(places.map((place) => box.letterAt(place)))
-    return letters.filter((letter) => letter !== undefined)
+    const excerpts: T[] = []
+    // One at a time: a thousand whole payloads may not fit in memory.
+    for (const place of places) {
+      const letter = await box.letterAt(place)
+      if (letter !== undefined) excerpts.push(excerptOf(letter))
+    }
+    return excerpts
   }
 
   /** Sends the dead letter of a record through the connector again, or all. Resolves with their number, rejects with notReady when the connector does not run. */

@@ -123,7 +123,7 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
     },
     async ({ body: { settings, topic, payload } }) => {
       const { isCarried, result } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload)))
-      return { isCarried, ...(result !== undefined && { result: result as z.input<typeof JSON_VALUE> }) }
+      return { isCarried, ...(result !== undefined && { result }) }
     },
   )
 

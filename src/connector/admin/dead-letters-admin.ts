@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { decodeUtf8Start } from '#base/text/utf8'
 import { type ApiRoute, route, TIME } from '#contract/http/route'
 import type { Letter } from '../run/letter/letter-box.ts'
 import { NAME } from './connector-name.ts'
@@ -40,9 +41,9 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         failures: [ERROR_CODES.notFound],
       },
       async ({ params: { name }, query: { limit } }) => {
-        const letters = await service.deadLetters(name, limit)
+        const letters = await service.deadLetters(name, limit, shownOf)
         if (letters === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no connector '${name}'`)
-        return { data: letters.map(shownOf) }
+        return { data: [...letters] }
       },
     ),
     route(
@@ -62,8 +63,9 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
 }
 
 function shownOf({ id, topic, refusedMs, reason, payload }: Letter): z.input<typeof DEAD_LETTER> {
-  const isText = !payload.toString().includes('\ufffd')
-  const shown = payload.subarray(0, SHOWN_BYTES_MAX).toString(isText ? 'utf8' : 'base64')
-  const payloadEncoding = isText ? 'text' : 'base64'
+  const start = payload.subarray(0, SHOWN_BYTES_MAX)
+  const text = decodeUtf8Start(start, payload.length)
+  const shown = text ?? start.toString('base64')
+  const payloadEncoding = text === undefined ? 'base64' : 'text'
   return { id, topic, refusedAt: formatRfc3339(refusedMs), reason, payload: shown, payloadEncoding, payloadBytes: payload.length }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is wrong with the table of a connector, key by key, in the words that the rest of the configuration has for it.
 import type { z } from 'zod'
-import { nearest } from '#base/config/text/nearest'
+import { nearest, SUGGESTIONS_MAX } from '#base/config/text/nearest'
 
 export interface Mistake {
   /** 'headers.accept' */
@@ -16,8 +16,8 @@ export const mistakesIn = ({ issues }: z.ZodError, { shape }: z.ZodObject, table
     const { path } = issue
     const key = path.join('.')
     if (issue.code === 'unrecognized_keys')
-      return issue.keys.map((name) => {
-        const meant = nearest(name, Object.keys(shape))
+      return issue.keys.map((name, at) => {
+        const meant = at < SUGGESTIONS_MAX ? nearest(name, Object.keys(shape)) : undefined
         return { key: name, problem: `: there is no such key${meant === undefined ? '' : `, did you mean ${meant}?`}` }
       })
     if (path.length === 1 && table[key] === undefined) return [{ key, problem: ' is missing' }]

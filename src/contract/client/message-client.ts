@@ -35,7 +35,17 @@ export interface StoredMessage {
   readonly retain: boolean
   readonly payload: Buffer
   readonly properties: MessageProperties
+  /** The message has more properties than were decoded. */
+  readonly propertiesTruncated?: true
 }
+
+/** A stored message of which `payload` may be only the beginning. */
+export interface MessageExcerpt extends StoredMessage {
+  readonly payloadBytes: number
+}
+
+/** A page of large messages ends at about this size, before its limit on entries. */
+export const PAGE_BYTES_MAX = 16 * 1024 * 1024
 
 export type ReadStart =
   /** The last ones there are. */
@@ -48,7 +58,7 @@ export type ReadStart =
 
 export interface MessagePage {
   /** In the order in which they were stored. */
-  readonly messages: readonly StoredMessage[]
+  readonly messages: readonly MessageExcerpt[]
   /** Goes on behind these, also when nothing more is there yet. */
   readonly next: string
 }
@@ -57,5 +67,5 @@ export interface MessageClient {
   /** Resolves when a message of QoS 1 or 2 is stored, as for a client that gets its acknowledgement. Rejects with invalid for a topic that is none, and with quotaExceeded. */
   publish(message: NewMessage): Promise<void>
   /** Stored messages whose topics match. Rejects with invalid for a cursor that is none. */
-  read(filter: string, start: ReadStart, limit: number): Promise<MessagePage>
+  read(filter: string, start: ReadStart, limit: number, payloadBytesMax: number): Promise<MessagePage>
 }

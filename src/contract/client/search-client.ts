@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Questions to the stored messages: which of them meet a condition, and what their values come to in intervals of time.
-import type { StoredMessage } from './message-client.ts'
+import type { MessageExcerpt } from './message-client.ts'
 
 /** Where a question looks. Times are those at which messages were stored, in ms since 1970. */
 export interface SearchRange {
@@ -41,10 +41,7 @@ export interface MessageQuestion extends Question {
   readonly payloadBytesMax: number
 }
 
-export interface FoundMessage extends StoredMessage {
-  /** Size of the whole payload. */
-  readonly payloadBytes: number
-}
+export type FoundMessage = MessageExcerpt
 
 export interface FoundMessages extends Coverage {
   readonly messages: readonly FoundMessage[]

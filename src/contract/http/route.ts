@@ -59,6 +59,8 @@ interface Description {
   readonly role: Role | 'anyone'
   /** Largest body, where it is not 1 MiB. */
   readonly bodyBytesMax?: number
+  /** A member of the body that reaches the schema unparsed, as a Buffer of valid JSON. Only this member can make a body exceed 1 MiB. */
+  readonly verbatimMember?: string
   /** It is about one node: that which answers, or another one that `?node=` names. */
   readonly isOfOneNode?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
@@ -105,6 +107,9 @@ export async function withField<T>(field: string, part: () => Promise<T>): Promi
     throw new RequestProblem([{ field, message: error.message }])
   }
 }
+
+/** Mistakes reported for each part of a request. */
+const PROBLEMS_MAX = 100
 
 const NOTHING = z.object({})
 type Nothing = typeof NOTHING
@@ -174,7 +179,7 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
     if (schema === undefined) return undefined as z.output<T>
     const { success, data, error } = schema.safeParse(value)
     if (success) return data
-    for (const { path, message } of error.issues) problems.push({ field: [part, ...path].join('.'), message })
+    for (const { path, message } of error.issues.slice(0, PROBLEMS_MAX)) problems.push({ field: [part, ...path].join('.'), message })
     return undefined as z.output<T>
   }
   for (const [part, texts] of [
@@ -223,8 +228,8 @@ export const COUNT_GIVEN = z
 /** Yes or no in a query. */
 export const FLAG_GIVEN = z.enum(['true', 'false']).transform((text) => text === 'true')
 
-/** Any JSON. The documentation names its types, since the schema of such a value contains itself without end. */
-export const JSON_VALUE = z.json().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'] })
+/** Any JSON. It needs no validation: a body has been parsed as JSON, and a reply may hold exact numbers. */
+export const JSON_VALUE = z.unknown().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'] })
 
 export const PAGE_LIMIT_MAX = 1000
 

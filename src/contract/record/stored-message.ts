@@ -4,6 +4,9 @@ import type { LogDescription } from '../client/engine-client.ts'
 import type { MessageProperties, StoredMessage } from '../client/message-client.ts'
 import type { RecordBatch, RecordCursor } from './record-batch.ts'
 
+/** Decoded properties take many times their encoded size on the heap. */
+const PROPERTY_BYTES_MAX = 128 * 1024
+
 /** The message at which `record` stands. Its payload is a part of the batch, not a copy. */
 export function storedMessageOf(
   { id, partition }: Pick<LogDescription, 'id' | 'partition'>,
@@ -11,6 +14,7 @@ export function storedMessageOf(
   record: RecordCursor,
   decode: (headers: Buffer) => MessageProperties,
 ): StoredMessage {
+  const headers = batch.bytes.subarray(record.headersStart, record.headersEnd)
   return {
     topic: batch.topics[record.topic] as string,
     log: id,
@@ -21,6 +25,7 @@ export function storedMessageOf(
     qos: record.qos,
     retain: record.retain,
     payload: batch.bytes.subarray(record.payloadStart, record.end),
-    properties: decode(batch.bytes.subarray(record.headersStart, record.headersEnd)),
+    properties: decode(headers.subarray(0, PROPERTY_BYTES_MAX)),
+    ...(headers.length > PROPERTY_BYTES_MAX && { propertiesTruncated: true }),
   }
 }

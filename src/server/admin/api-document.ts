@@ -3,6 +3,7 @@
 import { OpenAPIRegistry, OpenApiGeneratorV31, type RouteConfig } from '@asteasolutions/zod-to-openapi'
 import { z } from 'zod'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import type { LoopShare } from '#base/pace/loop-share'
 import { VERSION } from '#base/version'
 import type { ApiRoute } from '#contract/http/route'
 import { PROBLEM_TYPE } from './problem.ts'
@@ -27,9 +28,11 @@ interface DocumentOptions {
   readonly takesMessages?: boolean
 }
 
-export function apiDocument(
+/** Generated path by path, because all of them at once would block the event loop. */
+export async function apiDocument(
   routes: readonly ApiRoute[],
   basePath: string,
+  share: LoopShare,
   { commandLineOf = () => undefined, takesMessages = false }: DocumentOptions = {},
 ) {
   const registry = new OpenAPIRegistry()
@@ -43,15 +46,21 @@ export function apiDocument(
     scheme: 'basic',
     description: 'An API key: its name as user name, its secret as password.',
   })
-  for (const route of routes) {
+  const configs = routes.map((route): RouteConfig => {
     const commandLine = commandLineOf(`${route.method.toUpperCase()} ${route.path}`)
-    registry.registerPath({ ...pathOf(route, basePath), ...(commandLine !== undefined && { 'x-command-line': commandLine }) })
-  }
-  if (takesMessages) for (const path of INGEST_PATHS) registry.registerPath(path)
-  return new OpenApiGeneratorV31(registry.definitions).generateDocument({
-    openapi: '3.1.0',
-    info: { title: 'RobustMQ admin API', version: VERSION, description: DESCRIPTION },
+    return { ...pathOf(route, basePath), ...(commandLine !== undefined && { 'x-command-line': commandLine }) }
   })
+  const head = { openapi: '3.1.0', info: { title: 'RobustMQ admin API', version: VERSION, description: DESCRIPTION } }
+  const document = new OpenApiGeneratorV31(registry.definitions).generateDocument(head)
+  const paths: Record<string, object> = {}
+  const schemas = {}
+  for (const route of takesMessages ? [...configs, ...INGEST_PATHS] : configs) {
+    await share.enter()
+    const part = new OpenApiGeneratorV31([{ type: 'route', route }]).generateDocument(head)
+    paths[route.path] = { ...paths[route.path], ...part.paths?.[route.path] }
+    Object.assign(schemas, part.components?.schemas)
+  }
+  return { ...document, components: { ...document.components, schemas }, paths }
 }
 
 const failuresOf = (codes: readonly ErrorCode[]): RouteConfig['responses'] =>

@@ -2,22 +2,20 @@
 // The admin API: does for every route what all of them need, in this order: who calls and whether they may, the size of the body, the route itself,
 // the answer or the problem, and a line in the audit log for everything that changes something.
 import { type Context, Hono } from 'hono'
-import { bodyLimit } from 'hono/body-limit'
-import { must } from '#base/assert'
-import { isPlatformError, messageOf, PlatformError } from '#base/error'
+import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { type ApiRoute, type Caller, type FileReply, hasRole, RequestProblem } from '#contract/http/route'
+import { type ApiRoute, type Caller, type FileReply, hasRole } from '#contract/http/route'
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
 import { fileResponse } from './file-response.ts'
+import { BODY_BYTES_MAX, readJson, writeJson } from './json-body.ts'
 import { type Problem, problemOf, problemResponse, thrownProblem } from './problem.ts'
+import { RequestBodies } from './request-bodies.ts'
 
 export const API_PATH = '/api/v1'
-const BODY_BYTES_MAX = 1024 * 1024
-/** Schemas are checked level by level, on the stack. */
-const JSON_DEPTH_MAX = 100
 const HEADERS: readonly (readonly [string, string])[] = [
   ['cache-control', 'no-store'],
   ['content-security-policy', "default-src 'none'; frame-ancestors 'none'"],
@@ -30,6 +28,8 @@ export interface ApiOptions {
   readonly logger: Logger
   /** Who an Authorization header stands for. Undefined: nobody who is known. */
   readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Caller | undefined
+  /** Reports changes of operators and API keys until the returned function is called. */
+  readonly watchCallers: (changed: () => void) => () => void
   /** Host that a request comes from. */
   readonly addressOf: (context: Context) => string
   /** Command line that makes a call such as 'GET /clients', for the documentation. */
@@ -45,10 +45,10 @@ export function createApi(routes: readonly ApiRoute[], options: ApiOptions): Hon
     await next()
     for (const [name, value] of HEADERS) context.res.headers.set(name, value)
   })
-  let document: string | undefined
-  app.get('/api/openapi.json', () => {
-    document ??= JSON.stringify(apiDocument(routes, API_PATH, options))
-    return new Response(document, { headers: { 'content-type': 'application/json' } })
+  let document: Promise<string> | undefined
+  app.get('/api/openapi.json', async () => {
+    document ??= apiDocument(routes, API_PATH, new LoopShare(options.clock), options).then(JSON.stringify)
+    return new Response(await document, { headers: { 'content-type': 'application/json' } })
   })
   const methods = new Map<string, string[]>()
   for (const route of routes) {
@@ -69,20 +69,18 @@ class ApiRoutes {
   readonly #options: ApiOptions
   readonly #log: Logger
   readonly #audit: Logger
+  readonly #bodies = new RequestBodies()
+  readonly #share: LoopShare
 
   constructor(options: ApiOptions) {
     this.#options = options
+    this.#share = new LoopShare(options.clock)
     this.#log = options.logger.scope('admin')
     this.#audit = options.logger.scope('audit')
   }
 
   /** The handler of a route. Nothing of a body is read before its sender is known and may send it. */
   handlerOf(route: ApiRoute): (context: Context) => Promise<Response> {
-    const maxSize = route.bodyBytesMax ?? BODY_BYTES_MAX
-    const limitBody = bodyLimit({
-      maxSize,
-      onError: () => problemResponse(problemOf(ERROR_CODES.tooLarge, `the body of this request has at most ${maxSize} bytes`)),
-    })
     return async (context) => {
       const address = this.#options.addressOf(context)
       let caller: Caller | undefined
@@ -93,26 +91,26 @@ class ApiRoutes {
       }
       const refusal = this.#refuse(route, context, caller)
       if (refusal !== undefined) return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
-      let response: Response | undefined
-      const refused = await limitBody(context, async () => {
-        response = await this.#answer(route, context, caller ?? { name: '', role: 'viewer', address })
-      })
-      return refused instanceof Response ? refused : must(response, 'a body that is not refused leads to an answer')
+      return await this.#answer(route, context, caller ?? { name: '', role: 'viewer', address })
     }
   }
 
   async #answer(route: ApiRoute, context: Context, caller: Caller): Promise<Response> {
     try {
-      const body = route.body === undefined ? undefined : readJson(await context.req.text())
-      const isAbandoned = (): boolean => context.req.raw.signal.aborted
-      const reply = await route.answer({ params: context.req.param(), query: context.req.query(), body, caller, isAbandoned })
+      const { req } = context
+      const isAbandoned = (): boolean => req.raw.signal.aborted
+      const reply = await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
+        const body = route.body === undefined ? undefined : await readJson(bytes, this.#share, route.verbatimMember)
+        return await route.answer({ params: req.param(), query: req.query(), body, caller, isAbandoned })
+      })
       this.#note(route, context, caller, 'done')
       if (route.form === 'events') {
-        const mayGoOn = (): boolean => this.#mayStillCall(route, context, caller)
-        return eventStream(context, reply as AsyncIterable<unknown>, this.#options.clock, mayGoOn)
+        const permission = { holds: () => this.#mayStillCall(route, context, caller), watch: this.#options.watchCallers }
+        return eventStream(context, reply as AsyncIterable<unknown>, this.#options.clock, permission)
       }
       if (route.form === 'file') return fileResponse(reply as FileReply)
-      return route.reply === undefined ? new Response(null, { status: 204 }) : context.json(reply as object, 200, missingHeader(reply))
+      if (route.reply === undefined) return new Response(null, { status: 204 })
+      return new Response(writeJson(reply, this.#share), { headers: { 'content-type': 'application/json', ...missingHeader(reply) } })
     } catch (thrown) {
       const problem = thrownProblem(thrown)
       this.#note(route, context, caller, problem.code)
@@ -163,27 +161,4 @@ class ApiRoutes {
 function missingHeader(reply: unknown): Record<string, string> {
   const { meta } = reply as { readonly meta?: { readonly missingNodes?: readonly number[] } }
   return meta?.missingNodes === undefined ? {} : { 'robustmq-missing-nodes': meta.missingNodes.join(', ') }
-}
-
-/** Whatever the content type says: tools that send JSON often call it something else. */
-export function readJson(text: string): unknown {
-  if (text === '') return undefined
-  if (depthOf(text) > JSON_DEPTH_MAX)
-    throw new RequestProblem([{ field: 'body', message: `expected JSON of at most ${JSON_DEPTH_MAX} levels` }])
-  try {
-    return JSON.parse(text)
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw new PlatformError(ERROR_CODES.internal, messageOf(error))
-    throw new RequestProblem([{ field: 'body', message: `expected JSON: ${error.message}` }])
-  }
-}
-
-/** Levels of lists and objects in each other. */
-function depthOf(json: string): number {
-  let [depth, deepest] = [0, 0]
-  for (const [token] of json.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{}]/gs)) {
-    if (token === '[' || token === '{') deepest = Math.max(deepest, ++depth)
-    else if (token === ']' || token === '}') depth--
-  }
-  return deepest
 }

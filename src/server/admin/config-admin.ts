@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes for the configuration: what is in effect on a node, and what is set at run time for all of them.
+
 import { z } from 'zod'
 import { problemsOf } from '#base/config/load'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
+import { SUGGESTIONS_MAX } from '#base/config/text/nearest'
 import type { EffectiveSetting } from '#base/config/text/render'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
@@ -134,6 +136,7 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
   const texts = new Map<string, string | null>()
   const problems: FieldProblem[] = []
   for (const [name, value] of Object.entries(values)) {
+    if (problems.length >= SUGGESTIONS_MAX) break
     const refuse = (message: string): void => void problems.push({ field: `body.values.${name}`, message })
     const found = findRuntimeKey(name)
     if ('problem' in found) refuse(found.problem)

@@ -1,18 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
-// An endless answer: server-sent events (HTML living standard 9.2), one for each value, until the caller leaves.
+// An endless answer: server-sent events (HTML living standard 9.2), one for each value, until the caller leaves or loses permission.
 import type { Context } from 'hono'
 import { streamSSE } from 'hono/streaming'
 import type { Clock, Timer } from '#base/port/clock'
 
-/** Proxies end connections on which nothing comes. */
-const SIGN_OF_LIFE_MS = 15_000
-const SIGN_OF_LIFE = ': \n\n'
+/** Proxies close idle connections. */
+const HEARTBEAT_MS = 15_000
+const HEARTBEAT = ': \n\n'
 
-/** `mayGoOn`: whether the caller may still have it. */
-export function eventStream(context: Context, values: AsyncIterable<unknown>, clock: Clock, mayGoOn: () => boolean): Response {
+export interface StreamPermission {
+  /** Checked on every change, and with each heartbeat because credentials also expire. */
+  holds(): boolean
+  /** Returns the function that stops watching. */
+  watch(changed: () => void): () => void
+}
+
+export function eventStream(context: Context, values: AsyncIterable<unknown>, clock: Clock, permission: StreamPermission): Response {
   return streamSSE(context, async (stream) => {
     const iterator = values[Symbol.asyncIterator]()
-    stream.onAbort(() => void iterator.return?.())
+    let isOver = false
+    const end = (): void => {
+      isOver = true
+      void iterator.return?.()
+    }
+    const authorize = (): void => {
+      if (!permission.holds()) end()
+    }
+    stream.onAbort(end)
     let timer: Timer | undefined
     // Nothing is added to what a caller does not read.
     let isWriting = false
@@ -22,22 +36,24 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
       isWriting = false
     }
     const arm = (): void => {
-      timer = clock.after(SIGN_OF_LIFE_MS, () => {
-        if (!mayGoOn()) {
-          void iterator.return?.()
-          return
-        }
-        if (!isWriting) void write(SIGN_OF_LIFE)
+      timer = clock.after(HEARTBEAT_MS, () => {
+        authorize()
+        if (isOver) return
+        if (!isWriting) void write(HEARTBEAT)
         arm()
       })
     }
     arm()
+    const stopWatching = permission.watch(authorize)
     try {
+      // Permission may have been lost while the route opened the stream.
+      authorize()
       // Says at once that the stream has begun.
-      await write(SIGN_OF_LIFE)
-      for (let next = await iterator.next(); next.done !== true && !stream.aborted; next = await iterator.next())
+      await write(HEARTBEAT)
+      for (let next = await iterator.next(); next.done !== true && !isOver; next = await iterator.next())
         await write(`data: ${JSON.stringify(next.value)}\n\n`)
     } finally {
+      stopWatching()
       timer?.cancel()
     }
   })

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Messages by HTTP, at /ingest/NAME: tells who sends, bounds the body, and answers 204 when everything is stored, else with a problem document.
 import { type Context, Hono } from 'hono'
-import { bodyLimit } from 'hono/body-limit'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
@@ -9,6 +8,7 @@ import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import { RequestProblem } from '#contract/http/route'
 import type { ApiOptions } from './api.ts'
 import { problemOf, problemResponse, thrownProblem } from './problem.ts'
+import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/ingest/'
 /** For senders that go by it: what can't be taken now comes again so much later. */
@@ -16,17 +16,13 @@ const RETRY_SECONDS = 5
 
 export function createIngestApp(ingest: Ingest, options: Pick<ApiOptions, 'logger' | 'identify' | 'addressOf'>): Hono {
   const app = new Hono()
+  const bodies = new RequestBodies()
   const log = options.logger.scope('admin')
   app.post(`${PATH}*`, async (context) => {
     try {
       const request = requestOf(context, options)
-      const maxSize = ingest.admit(request)
-      const tooLarge = (): Response =>
-        problemResponse(problemOf(ERROR_CODES.tooLarge, `the body of this request has at most ${maxSize} bytes`))
-      const refused = await bodyLimit({ maxSize, onError: tooLarge })(context, async () => {
-        await ingest.take(request, Buffer.from(await context.req.arrayBuffer()))
-      })
-      return refused instanceof Response ? refused : new Response(null, { status: 204 })
+      await bodies.use(context.req.raw, ingest.admit(request), (body) => ingest.take(request, body))
+      return new Response(null, { status: 204 })
     } catch (thrown) {
       return failure(thrown, log)
     }

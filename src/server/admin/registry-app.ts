@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The schema registry for Kafka clients, at /registry: tells who calls and whether they may, bounds the body, and answers in the forms of Confluent's API.
 import { type Context, Hono } from 'hono'
-import { bodyLimit } from 'hono/body-limit'
 import type { RegistryOpening } from '#base/config/section/admin-schema'
 import { isPlatformError, messageOf } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
+import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { type RegistryAction, type RegistryAnswer, type RegistryRefusal, type RegistryRoute, refusal } from '#contract/http/registry-route'
-import { type Caller, hasRole, RequestProblem, type Role } from '#contract/http/route'
-import { readJson } from './api.ts'
+import { type Caller, hasRole, type Role } from '#contract/http/route'
+import { BODY_BYTES_MAX, readJson } from './json-body.ts'
+import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/registry'
-const BODY_BYTES_MAX = 1024 * 1024
+const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.invalid, ERROR_CODES.tooLarge])
 const HEADERS = {
   'content-type': 'application/vnd.schemaregistry.v1+json',
   'cache-control': 'no-store',
@@ -26,6 +29,7 @@ const OPEN_ACTIONS: Readonly<Record<RegistryOpening, readonly RegistryAction[]>>
 }
 
 export interface RegistryOptions {
+  readonly clock: Clock
   readonly logger: Logger
   /** What needs no credentials. */
   readonly open: RegistryOpening
@@ -34,12 +38,17 @@ export interface RegistryOptions {
   readonly addressOf: (context: Context) => string
 }
 
+type BodyReader = (request: Request) => Promise<unknown>
+
 export function createRegistryApp(routes: readonly RegistryRoute[], options: RegistryOptions): Hono {
   const app = new Hono()
+  const bodies = new RequestBodies()
+  const share = new LoopShare(options.clock)
+  const readBody: BodyReader = (request) => bodies.use(request, BODY_BYTES_MAX, (bytes) => readJson(bytes, share))
   for (const route of routes) {
     // Clients differ in whether they end a path with a slash.
     const paths = route.path === '/' ? [PATH, `${PATH}/`] : [PATH + route.path, `${PATH}${route.path}/`]
-    app.on(route.method.toUpperCase(), paths, async (context) => responseOf(await answerOf(route, context, options)))
+    app.on(route.method.toUpperCase(), paths, async (context) => responseOf(await answerOf(route, context, readBody, options)))
   }
   for (const path of new Set(routes.map(({ path }) => path)))
     app.all(PATH + path, ({ req }) => responseOf(refusal(405, `${req.path} does not take ${req.method}`)))
@@ -47,7 +56,7 @@ export function createRegistryApp(routes: readonly RegistryRoute[], options: Reg
   return app
 }
 
-async function answerOf(route: RegistryRoute, context: Context, options: RegistryOptions): Promise<RegistryAnswer> {
+async function answerOf(route: RegistryRoute, context: Context, readBody: BodyReader, options: RegistryOptions): Promise<RegistryAnswer> {
   const { req } = context
   const { method, path } = req
   const address = options.addressOf(context)
@@ -55,20 +64,16 @@ async function answerOf(route: RegistryRoute, context: Context, options: Registr
     const authorization = req.header('authorization')
     const caller = authorization === undefined ? undefined : await options.identify(authorization, address)
     if (authorization !== undefined && caller === undefined) return refusal(401, 'Unauthorized: the name or the secret is wrong')
-    let answer: RegistryAnswer | undefined = refusalOf(route, context, caller, options.open)
-    if (answer === undefined) {
-      await bodyLimit({ maxSize: BODY_BYTES_MAX, onError: () => new Response() })(context, async () => {
-        answer = await route.answer({ params: req.param(), query: req.query(), body: readJson(await req.text()) })
-      })
-    } else if (caller === undefined) return answer
-    answer ??= refusal(413, `a request body has at most ${BODY_BYTES_MAX} bytes`)
+    const refused = refusalOf(route, context, caller, options.open)
+    if (refused !== undefined && caller === undefined) return refused
+    const answer = refused ?? (await route.answer({ params: req.param(), query: req.query(), body: await readBody(req.raw) }))
     if (route.action !== 'read') {
       const outcome = answer.kind === 'refused' ? String(answer.errorCode) : 'done'
       options.logger.scope('audit').log('info', 'request', { operator: caller?.name ?? '', address, method, path, outcome })
     }
     return answer
   } catch (thrown) {
-    if (thrown instanceof RequestProblem) return refusal(400, thrown.message)
+    if (isPlatformError(thrown) && CLIENT_ERRORS.has(thrown.code)) return refusal(thrown.code.http, thrown.message)
     // "Error in the backend data store": clients try again.
     if (isPlatformError(thrown)) return refusal(50001, thrown.message)
     options.logger.scope('admin').log('error', 'a request failed', { method, path, error: messageOf(thrown) })

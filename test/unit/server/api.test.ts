@@ -54,6 +54,7 @@ function setUp() {
   const logger: Logger = { log: (_level, message, fields) => void lines.push(`${message} ${JSON.stringify(fields)}`), scope: () => logger }
   const api = createApi([...ROUTES, eventRoute({ ...SPY, reply: THING }, async () => NOTHING_SEEN)], {
     clock: new NodeClock(),
+    watchCallers: () => () => undefined,
     logger,
     identify: (authorization) => CALLERS.get(authorization),
     addressOf: (_context: Context) => '192.0.2.1',
@@ -75,7 +76,7 @@ function setUp() {
 }
 
 describe('the admin API', () => {
-  it('ends a stream soon after its caller has lost the right to it', async () => {
+  it('ends a stream at the next heartbeat when permission is lost without notice', async () => {
     const clock = new HandClock()
     const callers = new Map(CALLERS)
     const feed = new LiveFeed({ sizeMax: 1, show: (name: string) => ({ name }), showLost: () => ({ name: '' }), closed: () => undefined })
@@ -84,6 +85,7 @@ describe('the admin API', () => {
     const api = createApi([eventRoute(words, async () => feed)], {
       clock,
       logger: SILENT,
+      watchCallers: () => () => undefined,
       identify: (authorization) => callers.get(authorization),
       addressOf: () => '192.0.2.1',
     })

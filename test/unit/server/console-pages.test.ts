@@ -17,6 +17,7 @@ let app: ReturnType<typeof createAdminApp>
 before(async () => {
   const console = await readConsole(PORTS, fileURLToPath(new URL('../../../console', import.meta.url)))
   const api = createApi([], {
+    watchCallers: () => () => undefined,
     clock: { realtime: () => 0 } as never,
     logger: SILENT,
     identify: () => undefined,

@@ -2,6 +2,9 @@
 // What somebody who mistyped a name, or knows it from another broker, most likely meant.
 import { habitOf } from './habits.ts'
 
+/** Mistakes in one input that are worth a suggestion: each compares a name with all known ones. */
+export const SUGGESTIONS_MAX = 20
+
 /** Above it a path is not worth comparing: whoever wrote it did not mistype. */
 const LENGTH_MAX = 100
 
@@ -34,14 +37,20 @@ const isShadow = (path: string): boolean => /^kafka\.(port|tls_port|bind|connect
 
 /** Mistakes between the two; Infinity when they are so many that the one was not meant to be the other. */
 function mistakes(path: string, candidate: string): number {
-  const whole = editDistance(path, candidate)
+  const whole = distanceIfNear(path, candidate)
   if (whole <= Math.max(2, path.length / 4)) return whole
   const [name, candidateName] = [lastName(path), lastName(candidate)]
-  const inName = Math.min(editDistance(name, candidateName), inOrder(name) === inOrder(candidateName) ? 1 : Number.POSITIVE_INFINITY)
+  const inName = Math.min(distanceIfNear(name, candidateName), inOrder(name) === inOrder(candidateName) ? 1 : Number.POSITIVE_INFINITY)
   const elsewhere = path.slice(0, -name.length) === candidate.slice(0, -candidateName.length) ? 0 : 1
   // Being in the wrong section counts as one mistake.
   return inName <= name.length / 4 ? inName + elsewhere : Number.POSITIVE_INFINITY
 }
+
+/** Spares the comparison when the lengths alone differ by more than `mistakes` accepts. */
+const distanceIfNear = (written: string, candidate: string): number =>
+  Math.abs(written.length - candidate.length) > Math.max(2, written.length / 4)
+    ? Number.POSITIVE_INFINITY
+    : editDistance(written, candidate)
 
 const lastName = (path: string): string => path.slice(path.lastIndexOf('.') + 1)
 

@@ -2,11 +2,14 @@
 // Routes about messages: publishing one, and looking at or searching those that are stored.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { MessageClient, MessageProperties, ReadStart, StoredMessage } from '#contract/client/message-client'
+import { hasWildcard } from '#base/topic-filter'
+import type { MessageClient, MessageExcerpt, MessageProperties, ReadStart } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
-import { type ApiRoute, COUNT_GIVEN, JSON_VALUE, route, TIME, withField } from '#contract/http/route'
+import { decodePayload, GIVEN_PAYLOAD, isBase64 } from '#contract/http/given-payload'
+import { type ApiRoute, COUNT_GIVEN, RequestProblem, route, TIME, TIME_GIVEN, withField } from '#contract/http/route'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
 
@@ -14,14 +17,25 @@ import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILUR
 const PUBLISH_BYTES_MAX = 24 * 1024 * 1024
 /** Of one answer: a page of large messages has fewer. */
 const PAGE_MAX = 1000
-/** The length of a text in a packet has two bytes, and a character at most four. */
-const SHORT = z.string().max(16_383)
+const EXPIRY_SECONDS_MAX = 4_294_967_295
+/** The length of a field in an MQTT packet has two bytes. */
+const FIELD_BYTES_MAX = 65_535
+const FIELD_TOO_LONG = `expected at most ${FIELD_BYTES_MAX} bytes`
+const SHORT = z
+  .string()
+  .refine((text) => Buffer.byteLength(text) <= FIELD_BYTES_MAX, FIELD_TOO_LONG)
+  .refine((text) => !/[\0\p{Surrogate}]/u.test(text), 'expected valid Unicode without U+0000')
 
 const PROPERTIES = z
   .strictObject({
     contentType: SHORT.optional(),
-    responseTopic: SHORT.optional(),
-    correlationData: SHORT.optional().describe('In base64.'),
+    responseTopic: SHORT.refine((topic) => topic !== '' && !hasWildcard(topic), 'expected a topic without wildcards').optional(),
+    correlationData: z
+      .string()
+      .refine((text) => Buffer.byteLength(text, 'base64') <= FIELD_BYTES_MAX, { error: FIELD_TOO_LONG, abort: true })
+      .refine(isBase64, 'expected base64')
+      .optional()
+      .describe('In base64.'),
     userProperties: z
       .array(z.tuple([SHORT, SHORT]))
       .max(1000)
@@ -41,26 +55,39 @@ const MESSAGE = z
     retain: z.boolean(),
     ...PAYLOAD,
     properties: PROPERTIES.optional(),
+    propertiesTruncated: z.boolean().optional().describe('Only the first 128 KiB of the properties are shown.'),
   })
   .meta({ id: 'Message' })
 
 export const messageRoutes = (messages: MessageClient, searches: SearchClient, clock: Clock): readonly ApiRoute[] => [
-  publishRoute(messages),
+  publishRoute(messages, clock),
   readRoute(messages, searches, clock),
 ]
 
-function publishRoute(messages: MessageClient): ApiRoute {
-  const body = z
-    .strictObject({
-      topic: z.string().min(1),
-      payload: JSON_VALUE.default('').describe('Text is sent as it is, anything else as JSON.'),
-      payloadEncoding: z.enum(['plain', 'base64']).default('plain'),
-      qos: z.union([z.literal(0), z.literal(1), z.literal(2)]).default(0),
-      retain: z.boolean().default(false).describe('With an empty payload, the retained message of the topic is removed.'),
-      expiry: z.number().int().min(1).max(4_294_967_295).optional().describe('Seconds after which nobody gets it any more.'),
-      properties: PROPERTIES.default({}),
-    })
-    .meta({ examples: [{ topic: 'plant/line1', payload: 'hello', qos: 1 }] })
+const IGNORED = 'Ignored, so that a message can be published as it was read.'
+
+const NEW_MESSAGE = z
+  .strictObject({
+    topic: z.string().min(1),
+    ...GIVEN_PAYLOAD,
+    payloadBytes: z
+      .number()
+      .int()
+      .optional()
+      .describe('Refuses a payload of another size, such as a truncated one. Not checked for "json".'),
+    qos: z.union([z.literal(0), z.literal(1), z.literal(2)]).default(0),
+    retain: z.boolean().default(false).describe('With an empty payload, the retained message of the topic is removed.'),
+    expiry: z.number().int().min(1).max(EXPIRY_SECONDS_MAX).optional().describe('Seconds after which nobody gets it any more.'),
+    expiresAt: TIME_GIVEN.optional().describe('Applies when `expiry` is left out.'),
+    properties: PROPERTIES.default({}),
+    storedAt: TIME_GIVEN.optional().describe(IGNORED),
+    partition: z.number().int().optional().describe(IGNORED),
+    offset: z.number().int().optional().describe(IGNORED),
+  })
+  .meta({ examples: [{ topic: 'plant/line1', payload: 'hello', qos: 1 }] })
+
+function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
+  const share = new LoopShare(clock)
   return route(
     {
       method: 'post',
@@ -68,23 +95,35 @@ function publishRoute(messages: MessageClient): ApiRoute {
       tag: 'Messages',
       summary: 'Publish a message',
       role: 'operator',
-      body,
+      body: NEW_MESSAGE,
+      verbatimMember: 'payload',
       bodyBytesMax: PUBLISH_BYTES_MAX,
       failures: [ERROR_CODES.quotaExceeded],
     },
-    async ({ body: { topic, payload, payloadEncoding, qos, retain, expiry, properties } }) => {
-      const text = typeof payload === 'string' ? payload : JSON.stringify(payload)
+    async ({ body }) => {
+      const { topic, payloadEncoding, payloadBytes, qos, retain, expiry, expiresAt, properties } = body
+      const payload = await decodePayload(body, share)
+      if (payloadBytes !== undefined && payloadBytes !== payload.length && payloadEncoding !== 'json')
+        throw new RequestProblem([
+          { field: 'body.payloadBytes', message: `the payload has ${payload.length} bytes: it was truncated or changed` },
+        ])
       const message = {
         topic,
-        payload: Buffer.from(text, payloadEncoding === 'base64' ? 'base64' : 'utf8'),
+        payload,
         qos,
         retain,
-        expirySeconds: expiry,
+        expirySeconds: expiry ?? (expiresAt === undefined ? undefined : secondsUntil(expiresAt, clock)),
         properties: { ...properties, correlationData: bytesOf(properties.correlationData) },
       }
       await withField('body.topic', () => messages.publish(message))
     },
   )
+}
+
+function secondsUntil(expiresMs: number, clock: Clock): number {
+  const seconds = Math.ceil((expiresMs - clock.realtime()) / 1000)
+  if (seconds >= 1 && seconds <= EXPIRY_SECONDS_MAX) return seconds
+  throw new RequestProblem([{ field: 'body.expiresAt', message: `expected a time within the next ${EXPIRY_SECONDS_MAX} seconds` }])
 }
 
 const READ_QUERY = z.object({
@@ -104,6 +143,7 @@ type ReadQuery = z.output<typeof READ_QUERY>
 
 /** With `to`, `where` or `order` the request is a search, which has an end and a budget. Without them it pages through the logs for ever (D-940). */
 function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
+  const share = new LoopShare(clock)
   return route(
     {
       method: 'get',
@@ -121,14 +161,14 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       const start = startOf(query, nowMs)
       if (to === undefined && where === undefined && order === undefined) {
         const place: ReadStart = after === undefined ? start : { kind: 'after', cursor: after }
-        const page = await withField('query.after', () => messages.read(topic, place, limit))
-        return { data: page.messages.map((message) => shownOf(message, payload)), meta: { next: page.next } }
+        const page = await withField('query.after', () => messages.read(topic, place, limit, SHOWN_BYTES_MAX))
+        return { data: await showAll(page.messages, payload, share), meta: { next: page.next } }
       }
       const range = rangeOf(start, query, nowMs)
       const found = accepted(
         await searches.find({ filter: topic, range, where, after, limit, payloadBytesMax: SHOWN_BYTES_MAX, isAbandoned }),
       )
-      return { data: found.messages.map((message) => shownOf(message, payload, message.payloadBytes)), meta: coverageOf(found) }
+      return { data: await showAll(found.messages, payload, share), meta: coverageOf(found) }
     },
   )
 }
@@ -149,8 +189,17 @@ function rangeOf(start: ReadStart, { to, order }: ReadQuery, nowMs: number): Sea
 
 const bytesOf = (base64: string | undefined): Buffer | undefined => (base64 === undefined ? undefined : Buffer.from(base64, 'base64'))
 
-function shownOf(message: StoredMessage, form: PayloadForm, payloadBytes?: number) {
-  const { topic, partition, offset, storedMs, expiryMs, qos, retain, payload, properties } = message
+async function showAll(messages: readonly MessageExcerpt[], form: PayloadForm, share: LoopShare): Promise<z.input<typeof MESSAGE>[]> {
+  const shown: z.input<typeof MESSAGE>[] = []
+  for (const message of messages) {
+    await share.enter()
+    shown.push(shownOf(message, form))
+  }
+  return shown
+}
+
+function shownOf(message: MessageExcerpt, form: PayloadForm) {
+  const { topic, partition, offset, storedMs, expiryMs, qos, retain, payload, payloadBytes, properties, propertiesTruncated } = message
   return {
     topic,
     ...(partition !== undefined && { partition }),
@@ -161,6 +210,7 @@ function shownOf(message: StoredMessage, form: PayloadForm, payloadBytes?: numbe
     retain,
     ...payloadIn(form, payload, payloadBytes),
     ...shownProperties(properties),
+    ...(propertiesTruncated && { propertiesTruncated }),
   }
 }
 

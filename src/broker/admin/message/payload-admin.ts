@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads in answers of the admin API. They are any bytes, and may be large.
 import { z } from 'zod'
-import { parseJson } from '#base/text/json'
+import { isValidJson } from '#base/text/json-outline'
+import { decodeUtf8Start } from '#base/text/utf8'
+import { RawJson } from '#base/value/json'
 import { JSON_VALUE } from '#contract/http/route'
 
 /** Bytes of a payload that are shown. */
 export const SHOWN_BYTES_MAX = 64 * 1024
+/** Deeper JSON is shown as text: inside a request it would exceed the limit of 100 levels. */
+const EMBEDDED_DEPTH_MAX = 99
 
 export const PAYLOAD_FORM = z
   .enum(['auto', 'text', 'json', 'hex', 'base64'])
@@ -15,13 +19,13 @@ export type PayloadForm = z.output<typeof PAYLOAD_FORM>
 
 /** Members of a message that show its payload. */
 export const PAYLOAD = {
-  payload: JSON_VALUE.describe('As `payloadEncoding` says.'),
+  payload: JSON_VALUE.nonoptional().describe('As `payloadEncoding` says.'),
   payloadEncoding: z.enum(['text', 'json', 'hex', 'base64']),
   payloadBytes: z.number().int().describe(`Size of the payload. No more than the first ${SHOWN_BYTES_MAX} bytes are shown.`),
 }
 
 export interface ShownPayload {
-  readonly payload: z.infer<ReturnType<typeof z.json>>
+  readonly payload: string | RawJson
   readonly payloadEncoding: Exclude<PayloadForm, 'auto'>
   readonly payloadBytes: number
 }
@@ -33,16 +37,11 @@ export interface ShownPayload {
 export function payloadIn(form: PayloadForm, payload: Buffer, payloadBytes = payload.length): ShownPayload {
   const shown = payload.subarray(0, SHOWN_BYTES_MAX)
   if (form === 'hex' || form === 'base64') return { payload: shown.toString(form), payloadEncoding: form, payloadBytes }
-  const text = textOf(shown, payloadBytes > shown.length)
+  const isWhole = payloadBytes === shown.length
+  const text = isWhole && shown.includes(0) ? undefined : decodeUtf8Start(shown, payloadBytes)
   if (text === undefined) return { payload: shown.toString('base64'), payloadEncoding: 'base64', payloadBytes }
-  const json = form === 'json' ? (parseJson(text) as ShownPayload['payload'] | undefined) : undefined
-  if (json !== undefined) return { payload: json, payloadEncoding: 'json', payloadBytes }
+  // The beginning of a payload is not its value, and a byte order mark cannot be embedded.
+  const mayEmbed = form === 'json' && isWhole && !text.startsWith('\ufeff')
+  if (mayEmbed && isValidJson(shown, EMBEDDED_DEPTH_MAX)) return { payload: new RawJson(text), payloadEncoding: 'json', payloadBytes }
   return { payload: text, payloadEncoding: 'text', payloadBytes }
-}
-
-/** Undefined when the bytes are not UTF-8. A character that is cut off at the end is left out. */
-function textOf(bytes: Buffer, isCut: boolean): string | undefined {
-  const text = bytes.toString('utf8')
-  const whole = isCut ? text.replace(/\ufffd+$/, '') : text
-  return Buffer.from(whole).equals(bytes.subarray(0, Buffer.byteLength(whole))) && (isCut || !whole.includes('\0')) ? whole : undefined
 }

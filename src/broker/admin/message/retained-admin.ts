@@ -3,21 +3,29 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
-import type { MessageClient } from '#contract/client/message-client'
+import { type MessageClient, PAGE_BYTES_MAX } from '#contract/client/message-client'
 import type { MetaClient, RetainedValue } from '#contract/client/meta-client'
 import { type ApiRoute, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
-import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn } from './payload-admin.ts'
+import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 
 const RETAINED = z
   .object({ topic: z.string(), storedAt: TIME, expiresAt: TIME.optional(), qos: z.number().int(), ...PAYLOAD })
   .meta({ id: 'RetainedMessage' })
 
+const LIST_QUERY = z.object({
+  ...PAGE_QUERY,
+  topic: z.string().refine(isValidFilter, 'expected a topic filter').default('#').describe('Topic or filter.'),
+  payload: PAYLOAD_FORM,
+})
+
 type RetainedMeta = Pick<MetaClient, 'retained' | 'retainedCount'>
 
 export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, clock: Clock): readonly ApiRoute[] {
+  const share = new LoopShare(clock)
   const params = z.object({ topic: z.string() })
   const find = async (topic: string): Promise<RetainedValue> => {
     const [found] = await meta.retained(topic, undefined, 1, clock.realtime())
@@ -34,24 +42,10 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
         tag: 'Retained messages',
         summary: 'List retained messages',
         role: 'viewer',
-        query: z.object({
-          ...PAGE_QUERY,
-          topic: z.string().refine(isValidFilter, 'expected a topic filter').default('#').describe('Topic or filter.'),
-          payload: PAYLOAD_FORM,
-        }),
+        query: LIST_QUERY,
         reply: pageOf(RETAINED),
       },
-      async ({ query: { topic, after, limit, payload } }) => {
-        const values: RetainedValue[] = []
-        // Pages of the metadata are as long as their messages are small.
-        for (let last = after; values.length < limit; last = values.at(-1)?.topic) {
-          const page = await meta.retained(topic, last, limit - values.length, clock.realtime())
-          if (page.length === 0) break
-          values.push(...page)
-        }
-        const next = values.length < limit ? undefined : values.at(-1)?.topic
-        return { data: values.map((value) => shownOf(value, payload)), meta: { next, total: meta.retainedCount() } }
-      },
+      ({ query }) => readPage(meta, clock, share, query),
     ),
     route(
       {
@@ -81,6 +75,23 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
       },
     ),
   ]
+}
+
+async function readPage(meta: RetainedMeta, clock: Clock, share: LoopShare, { topic, after, limit, payload }: z.output<typeof LIST_QUERY>) {
+  const data: z.input<typeof RETAINED>[] = []
+  let bytes = 0
+  let next = after
+  do {
+    // Pages of the metadata are as long as their messages are small.
+    const values = await meta.retained(topic, next, limit - data.length, clock.realtime())
+    for (const value of values) {
+      await share.enter()
+      data.push(shownOf(value, payload))
+      bytes += value.topic.length + Math.min(value.payload.length, SHOWN_BYTES_MAX)
+    }
+    next = values.at(-1)?.topic
+  } while (next !== undefined && data.length < limit && bytes < PAGE_BYTES_MAX)
+  return { data, meta: { next, total: meta.retainedCount() } }
 }
 
 const shownOf = ({ topic, storedAtMs, expiryMs, qos, payload }: RetainedValue, form: PayloadForm) => ({

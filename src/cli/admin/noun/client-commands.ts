@@ -194,7 +194,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
       option('qos QOS', 'body.qos', '0, 1 or 2 (default 0)', 'number'),
       option('retain', 'body.retain', 'Keep it for later subscribers; an empty message removes the one that is kept'),
       option('expiry SECONDS', 'body.expiry', 'Nobody gets it after so long', 'number'),
-      option('encoding FORM', 'body.payloadEncoding', 'base64 for a payload that is not text', ['plain', 'base64']),
+      option('encoding FORM', 'body.payloadEncoding', 'hex or base64 for a payload that is not text', ['plain', 'text', 'hex', 'base64']),
       option('content-type TYPE', 'body.properties.contentType', 'What the payload is'),
       option('response-topic TOPIC', 'body.properties.responseTopic', 'Where an answer is expected'),
       option('correlation-data BASE64', 'body.properties.correlationData', 'What an answer is to repeat'),

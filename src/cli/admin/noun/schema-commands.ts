@@ -29,7 +29,12 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
   command('schemas check', 'POST /schemas/{name}/check', 'Say whether a payload fits a schema, and publish nothing', {
     operands: [NAME, operand('PAYLOAD', 'body.payload', 'The payload')],
     options: [
-      option('encoding FORM', 'body.payloadEncoding', 'How the payload is written here: plain (default) or base64', ['plain', 'base64']),
+      option('encoding FORM', 'body.payloadEncoding', 'How the payload is written here: plain (default), hex or base64', [
+        'plain',
+        'text',
+        'hex',
+        'base64',
+      ]),
     ],
   }),
   command('schemas compatibility', 'PUT /schemas/{name}/compatibility', 'Say what new versions of a schema must fit', {

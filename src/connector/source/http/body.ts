@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a request brings, as payloads. The body decides before the content type does: many tools send JSON and call it a form.
-import { messageOf, PlatformError } from '#base/error'
+// Turns a request body into payloads, which keep their bytes. The body decides before the content type does: many tools send JSON and call it a form.
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { parseJson } from '#base/text/json'
+import type { LoopShare } from '#base/pace/loop-share'
+import { outlineJson } from '#base/text/json-outline'
+import { formFields, formJson } from './form.ts'
 
 export interface Part {
   readonly payload: Buffer
@@ -11,49 +13,48 @@ export interface Part {
   readonly isText: boolean
 }
 
-const MEMBERS_MAX = 10_000
+const LIMITS = { membersMax: 10_000, depthMax: 1_000 } as const
 const JSON_TYPE = 'application/json'
 const FORM_TYPE = 'application/x-www-form-urlencoded'
 
-/** `isSplit`: the members of an array are messages of their own. Throws invalid, and tooLarge for too many members. */
-export function partsOf(body: Buffer, contentType: string | undefined, isSplit: boolean): readonly Part[] {
+/** `isSplit`: the members of an array are messages of their own. Rejects with invalid or tooLarge. */
+export async function partsOf(body: Buffer, contentType: string | undefined, isSplit: boolean, share: LoopShare): Promise<readonly Part[]> {
   const type = contentType?.split(';', 1)[0]?.trim().toLowerCase()
-  if (isForm(type, body)) return jsonParts(formJson(body), isSplit)
+  if (isForm(type, body)) return await formParts(body, isSplit, share)
   if (type === undefined || type === FORM_TYPE || type.startsWith('text/') || type.endsWith('json')) {
-    const parts = jsonParts(body, isSplit)
-    if (parts.length > 0 || isArray(body)) return parts
-    if (type === JSON_TYPE) throw new PlatformError(ERROR_CODES.invalid, 'the body is called JSON, and is none')
+    const json = await jsonParts(body, isSplit, share)
+    if ('parts' in json) return json.parts
+    if (type === JSON_TYPE) throw new PlatformError(ERROR_CODES.invalid, json.reason)
   }
   const isText = type === FORM_TYPE || type?.startsWith('text/') === true
   return [{ payload: body, contentType: type === FORM_TYPE ? 'text/plain' : type, isText }]
 }
 
-/** None when the bytes are no JSON. */
-function jsonParts(body: Buffer, isSplit: boolean): readonly Part[] {
-  const partOf = (payload: Buffer): Part => ({ payload, contentType: JSON_TYPE, isText: true })
-  const value = parseJson(body)
-  if (value === undefined) return []
-  if (!Array.isArray(value) || !isSplit) return [partOf(body)]
-  if (value.length > MEMBERS_MAX) throw new PlatformError(ERROR_CODES.tooLarge, `an array has at most ${MEMBERS_MAX} messages`)
-  try {
-    return value.map((member) => partOf(Buffer.from(JSON.stringify(member))))
-  } catch (error) {
-    // Members in members, too many to go into.
-    throw new PlatformError(ERROR_CODES.invalid, `the array can't be taken apart: ${messageOf(error)}`)
-  }
-}
+const jsonPart = (payload: Buffer): Part => ({ payload, contentType: JSON_TYPE, isText: true })
 
-const isArray = (body: Buffer): boolean => /^\s*\[/.test(body.toString('latin1', 0, 100))
+/** `reason`: why the bytes are not JSON. */
+async function jsonParts(body: Buffer, isSplit: boolean, share: LoopShare): Promise<{ parts: readonly Part[] } | { reason: string }> {
+  const outline = await outlineJson(body, LIMITS, share)
+  if (outline.kind === 'tooDeep') throw new PlatformError(ERROR_CODES.invalid, outline.reason)
+  if (outline.kind !== 'valid') return outline
+  if (!outline.isArray || !isSplit) return { parts: [jsonPart(body)] }
+  if (outline.memberCount > LIMITS.membersMax)
+    throw new PlatformError(ERROR_CODES.tooLarge, `an array has at most ${LIMITS.membersMax} messages`)
+  return { parts: outline.members.map(({ start, end }) => jsonPart(body.subarray(start, end))) }
+}
 
 /** `curl -d` calls everything a form. */
 function isForm(type: string | undefined, body: Buffer): boolean {
   return type === FORM_TYPE && /^[\w.%+[\]-]+=/.test(body.toString('latin1', 0, 1000))
 }
 
-/** The fields as an object. GitHub puts its JSON into the one field `payload`. */
-function formJson(body: Buffer): Buffer {
-  const fields = [...new URLSearchParams(body.toString())]
+/** GitHub puts its JSON into the one field `payload`. */
+async function formParts(body: Buffer, isSplit: boolean, share: LoopShare): Promise<readonly Part[]> {
+  const fields = await formFields(body, share)
   const [first] = fields
-  if (fields.length === 1 && first?.[0] === 'payload') return Buffer.from(first[1])
-  return Buffer.from(JSON.stringify(Object.fromEntries(fields)))
+  if (fields.length === 1 && first?.name === 'payload') {
+    const json = await jsonParts(Buffer.from(first.value), isSplit, share)
+    if ('parts' in json) return json.parts
+  }
+  return [jsonPart(formJson(fields))]
 }

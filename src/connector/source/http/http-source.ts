@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Takes messages by HTTP: POST /ingest/NAME. Every node does, whichever is asked.
+import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import { matches } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
@@ -15,6 +17,8 @@ import { HTTP_SETTINGS, type Settings } from './settings.ts'
 import { hasRightSignature, isSigned } from './signature.ts'
 
 const BODY_BYTES_MAX = 4 * 1024 * 1024
+/** Messages of one request. Each repeats the topic and headers, so together they can be far larger than the body. */
+const IN_FLIGHT_MAX = 1_000
 /** Requests whose outcome is remembered by their idempotency key. */
 const KEYS_MAX = 10_000
 const KEY_CHARACTERS_MAX = 256
@@ -30,6 +34,7 @@ class HttpSource implements Source, Ingest, Receiver {
   readonly #settings: Settings
   readonly #filters: readonly string[]
   readonly #services: SourceServices
+  readonly #share: LoopShare
   /** Messages on their way into the logs, by tag. */
   readonly #waiting = new Map<number, Waiting>()
   /** By idempotency key; those that were refused are forgotten. */
@@ -44,6 +49,7 @@ class HttpSource implements Source, Ingest, Receiver {
     this.#settings = settings
     this.#filters = filters
     this.#services = services
+    this.#share = new LoopShare(services.clock)
   }
 
   get ingest(): Ingest {
@@ -110,7 +116,7 @@ class HttpSource implements Source, Ingest, Receiver {
   }
 
   async #publish(request: IngestRequest, body: Buffer): Promise<void> {
-    const parts = partsOf(body, request.header('content-type'), this.#settings.array)
+    const parts = await partsOf(body, request.header('content-type'), this.#settings.array, this.#share)
     this.#keepToRate(parts.length)
     const userProperties = this.#settings.headers.flatMap((name) => {
       const value = request.header(name)
@@ -119,11 +125,24 @@ class HttpSource implements Source, Ingest, Receiver {
     const topic = topicOf(request)
     const timeMs = this.#services.clock.realtime()
     const { qos, retain } = this.#settings
-    const messages = parts.map((part) => {
+    await this.#storeAll(parts, (part) => {
       const properties = { ...propertiesOf(part), ...(userProperties.length > 0 && { userProperties }) }
       return new ReceivedMessage(topic, part.payload, properties, { timeMs, qos, retain, expirySeconds: undefined })
     })
-    await Promise.all(messages.map((message) => this.#store(message)))
+  }
+
+  /** Stores in order, yielding in between: each message may run expressions and a schema check. A refused message does not stop the others. */
+  async #storeAll(parts: readonly Part[], messageOf: (part: Part) => ReceivedMessage): Promise<void> {
+    const failures: unknown[] = []
+    for (const window of slicesOf(parts, IN_FLIGHT_MAX)) {
+      const stored: Promise<unknown>[] = []
+      for (const part of window) {
+        await this.#share.enter()
+        stored.push(this.#store(messageOf(part)).catch((error: unknown) => failures.push(error)))
+      }
+      await Promise.all(stored)
+    }
+    if (failures.length > 0) throw failures[0]
   }
 
   #store(message: ReceivedMessage): Promise<void> {

@@ -64,6 +64,7 @@ export class OperatorAccess implements Component {
   readonly #options: AccessOptions
   /** Holds the one key by which all nodes sign tokens. */
   readonly #secrets: ClusterTable<string>
+  readonly #watchers = new Set<() => void>()
   #logins = 0
   #isStarted = false
 
@@ -81,7 +82,10 @@ export class OperatorAccess implements Component {
   /** Resolves when callers can be told. */
   async start(): Promise<void> {
     const { random } = this.#ports
-    await Promise.all([this.operators.follow(noted), this.apiKeys.follow(noted), this.#secrets.follow(noted)])
+    const changed = (): void => {
+      for (const watcher of this.#watchers) watcher()
+    }
+    await Promise.all([this.operators.follow(changed), this.apiKeys.follow(changed), this.#secrets.follow(changed)])
     if (!this.#secrets.entries.has(TOKEN_KEY)) await this.#secrets.add(TOKEN_KEY, random.bytes(KEY_BYTES).toString('hex'))
     await ensureFirstOperator(this, this.#ports, this.#options.adminPassword)
     this.#isStarted = true
@@ -89,6 +93,12 @@ export class OperatorAccess implements Component {
 
   async stop(): Promise<void> {
     this.#isStarted = false
+  }
+
+  /** Reports changes of operators and API keys, made on any node, until the returned function is called. */
+  watch(changed: () => void): () => void {
+    this.#watchers.add(changed)
+    return () => void this.#watchers.delete(changed)
   }
 
   async login(userName: string, password: string, address: string): Promise<Login> {
@@ -214,6 +224,3 @@ export class OperatorAccess implements Component {
     return Math.floor(this.#ports.clock.realtime())
   }
 }
-
-/** The tables are read where they are needed. */
-const noted = (): void => undefined

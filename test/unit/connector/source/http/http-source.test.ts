@@ -77,6 +77,15 @@ for (const [what, body, type, expected] of [
   ['JSON in a form of GitHub', 'payload=%7B%22a%22%3A1%7D', FORM, ['{"a":1} application/json']],
   ['JSON with a charset', '{"a":1}', 'application/json; charset=utf-8', ['{"a":1} application/json']],
   ['an array', '[{"a":1},2]', 'application/json', ['{"a":1} application/json', '2 application/json']],
+  [
+    'an array, byte for byte',
+    '\ufeff[ {"id": 8121069193333309404}, 21.0 ,12E45678]',
+    'application/json',
+    ['{"id": 8121069193333309404} application/json', '21.0 application/json', '12E45678 application/json'],
+  ],
+  ['text that begins like an array', '[INFO] started', 'text/plain', ['[INFO] started text/plain']],
+  ['a form with repeated and odd fields', 'a=1&a=2&a=%C3%A4+%&&b&c=x=y', FORM, ['{"a":["1","2","ä %"],"b":"","c":"x=y"} application/json']],
+  ['a form whose payload is no JSON', 'payload=on', FORM, ['{"payload":"on"} application/json']],
   ['an empty array', '[]', 'application/json', []],
   ['text', 'hello', 'text/plain', ['hello text/plain']],
   ['XML', '<a/>', 'application/xml', ['<a/> application/xml']],
@@ -158,8 +167,21 @@ it('keeps to its limits', async () => {
   const { send, clock } = setUp({ rate: 10 })
   assert.equal((await send(`[${'1,'.repeat(20)}1]`)).status, 204)
   assert.equal((await send('1')).status, 429)
+  clock.endTurn()
   clock.nowMs += 2_000
   assert.equal((await send('1')).status, 204)
   assert.equal((await setUp().send(Buffer.alloc(5 * 1024 * 1024))).status, 413)
   assert.equal((await setUp().send(`[${'1,'.repeat(10_000)}1]`)).status, 413)
+})
+
+it('refuses what it cannot take exactly, names the cause and stores nothing', async () => {
+  const { send, messages } = setUp()
+  for (const [body, type, cause] of [
+    ['[{"a":1},{"a"', 'application/json', /"status":400.*unexpected end/],
+    ['['.repeat(1001), 'application/json', /"status":400.*1000 levels/],
+    ['a=%E4', FORM, /"status":400.*UTF-8/],
+    ['a=1&'.repeat(10_001), FORM, /"status":413.*10000 fields/],
+  ] as const)
+    assert.match(await (await send(body, { 'content-type': type })).text(), cause)
+  assert.deepEqual(messages, [])
 })
