@@ -56,7 +56,7 @@ export class CompiledSchemas {
   readonly #versions: SchemaVersions
   readonly #share: LoopShare
   readonly #isInUse: (subject: string) => boolean
-  readonly #compilers = new Map<SchemaType, SchemaCompiler>()
+  readonly #compilers = new Map<SchemaType, SchemaCompiler | string>()
   /** By schema id, oldest first. */
   readonly #cache = new Map<number, CompileJob>()
   #cachedWeight = 0
@@ -80,8 +80,8 @@ export class CompiledSchemas {
   }
 
   /** Why the version is unusable, as far as that is known without compiling. */
-  problemOf({ id }: SchemaVersion): string | undefined {
-    const result = this.#cache.get(id)?.result ?? (this.#overdue.has(id) ? NOT_READY : undefined)
+  problemOf({ id, type }: SchemaVersion): string | undefined {
+    const result = this.#cache.get(id)?.result ?? (this.#overdue.has(id) ? NOT_READY : this.#compilers.get(type))
     return typeof result === 'string' ? result : undefined
   }
 
@@ -91,6 +91,7 @@ export class CompiledSchemas {
     const known = this.#cache.get(id)?.result
     if (known !== undefined || this.#overdue.has(id)) return known ?? NOT_READY
     const compile = this.#compilers.get(version.type)
+    if (typeof compile === 'string') return compile
     if (compile !== undefined) {
       const job = this.#jobOf(version, compile)
       allowance.weight -= this.#advance(job, allowance.weight, id)
@@ -103,19 +104,26 @@ export class CompiledSchemas {
 
   /** A string says why the version is unusable. */
   async of(version: SchemaVersion): Promise<CompiledSchema | string> {
-    return this.#cache.get(version.id)?.result ?? (await this.#finish(this.#jobOf(version, await this.#load(version.type)), version.id))
+    const compile = await this.#load(version.type)
+    if (typeof compile === 'string') return compile
+    const job = this.#jobOf(version, compile)
+    return job.result ?? (await this.#finish(job, version.id))
   }
 
-  /** Caches nothing. Rejects with configInvalid and tooLarge. */
+  /** Caches nothing. Rejects with configInvalid, tooLarge and notReady. */
   async compile(source: SchemaSource): Promise<CompiledSchema> {
     demandReadable(source.schema)
-    const compiled = await this.#finish(new CompileJob(this.#stepsOf(source, await this.#load(source.type))))
+    const compile = await this.#load(source.type)
+    if (typeof compile === 'string') throw new PlatformError(ERROR_CODES.notReady, compile)
+    const compiled = await this.#finish(new CompileJob(this.#stepsOf(source, compile)))
     if (typeof compiled === 'string') throw new PlatformError(ERROR_CODES.configInvalid, compiled)
     return compiled
   }
 
-  async #load(type: SchemaType): Promise<SchemaCompiler> {
-    const compile = this.#compilers.get(type) ?? (await SCHEMA_LANGUAGES[type].load())
+  /** A string says why the import failed; the next call tries again. */
+  async #load(type: SchemaType): Promise<SchemaCompiler | string> {
+    const known = this.#compilers.get(type)
+    const compile = typeof known === 'function' ? known : await SCHEMA_LANGUAGES[type].load().catch(messageOf)
     this.#compilers.set(type, compile)
     return compile
   }

@@ -69,3 +69,13 @@ test('a comparison past its budget refuses the version and names the limit', asy
   const { add } = await open([JSON.stringify({ anyOf: branches })])
   await assert.rejects(add('s', JSON.stringify({ anyOf: branches.reverse() })), /too large to be compared.*2500000 steps/)
 })
+
+test('a full cache evicts unused schemas before those that topics need', async () => {
+  const { registry, check, add } = await open([LARGE])
+  // Each weighs about 10 MiB, yet compiles quickly.
+  const heavy = (at: number) => JSON.stringify({ type: 'string', title: `${at}`, unknown: times(21_000, () => ({})) })
+  for (let at = 0; at < 12; at++) await add(`unused-${at}`, heavy(at))
+  const isEnforcedAtOnce = (name: string): boolean => registry.check(name, Buffer.from('1'), 0, 1) !== undefined
+  assert.deepEqual([isEnforcedAtOnce('unused-11'), isEnforcedAtOnce('unused-0')], [true, false])
+  assert.equal(check('{"p0": "a"}')?.reason, 'mismatch')
+})
