@@ -70,6 +70,12 @@ export class Access {
     return this.#rights?.mayUse(name) ?? true
   }
 
+  /** Whether the first rule on subscribing that matches `name` is a deny rule that spells it out. Wildcard denials and the default do not count. */
+  deniesByName(name: string, qos: number): boolean {
+    this.#refresh()
+    return this.#rights?.deniesByName(name, qos) ?? false
+  }
+
   #publishMask(topic: string, laterName?: string): PublishMask {
     this.#refresh()
     // What the server says of itself, nobody else may say; bridges say there whether they are connected.

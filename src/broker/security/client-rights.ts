@@ -71,6 +71,13 @@ export class ClientRights {
     return this.#rules.find(isAbout)?.allows ?? true
   }
 
+  /** See `Access.deniesByName`. */
+  deniesByName(name: string, qos: number): boolean {
+    const levels = filterLevels(name)
+    const counts = ({ allows, named }: ClientRule): boolean => allows || named?.some(({ filter }) => filter === name) === true
+    return this.#rules.find((rule) => counts(rule) && decidesSubscribe(rule, levels, levels, qos))?.allows === false
+  }
+
   #decidePublish(topic: string, name = topic): PublishMask {
     const isAbout = ({ patterns }: ClientRule): boolean =>
       patterns?.some(({ filter, isOfWay }) => matches(filter, isOfWay ? name : topic)) ?? true

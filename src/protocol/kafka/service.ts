@@ -7,7 +7,7 @@ import type { ReadShape, Shape, WrittenShape } from './codec/field.ts'
 export interface Rights {
   /** Whether it may know that there is such a topic: it may read it or write to it. `filter` as in `mayRead`. Nothing is logged. */
   sees(topic: string, filter?: string): boolean
-  /** `filter`: of a view; then the right to subscribe to the whole filter counts, and not the name. */
+  /** `filter`: of a view; then the right to subscribe to the whole filter counts, unless a rule denies the name. */
   mayRead(topic: string, filter?: string): boolean
   /** Whoever may write to a topic may also create it. */
   mayWrite(topic: string): boolean
@@ -18,6 +18,12 @@ export interface Rights {
   /** Whether it may know that there is such a consumer group. Nothing is logged. */
   seesGroup(group: string): boolean
   mayUseGroup(group: string): boolean
+}
+
+/** Whether ACL rules keep the client from reading or writing some topics. Such a client has a partition quota. */
+export function isRestricted(rights: Rights): boolean {
+  const { read, write } = rights.grants('+')
+  return !(read && write)
 }
 
 /** One connection. */

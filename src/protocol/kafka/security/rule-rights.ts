@@ -28,7 +28,7 @@ export class RuleRights implements Rights {
   readonly #security: Pick<Security, 'version' | 'metrics'>
   readonly #access: Access
   readonly #caller: Pick<Caller, 'refused'>
-  /** By filter. Consumers ask about the same topics with every fetch. */
+  /** By topic, with the filter of a view. Consumers ask about the same topics with every fetch. */
   readonly #readable = new Map<string, boolean>()
   #version = 0
   #account: Access['account']
@@ -40,11 +40,11 @@ export class RuleRights implements Rights {
   }
 
   sees(topic: string, filter?: string): boolean {
-    return this.#reads(filter ?? topic) || (filter === undefined && this.#writes(topic))
+    return this.#reads(topic, filter) || (filter === undefined && this.#writes(topic))
   }
 
   mayRead(topic: string, filter?: string): boolean {
-    return this.#reads(filter ?? topic) || this.#deny('subscribe', 'read the topic', { topic, filter })
+    return this.#reads(topic, filter) || this.#deny('subscribe', 'read the topic', { topic, filter })
   }
 
   mayWrite(topic: string): boolean {
@@ -52,12 +52,12 @@ export class RuleRights implements Rights {
   }
 
   mayManage(topic: string, filter?: string): boolean {
-    const may = this.#reads(filter ?? topic) && this.#writes(topic)
+    const may = this.#reads(topic, filter) && this.#writes(topic)
     return may || this.#deny('publish', 'both read and write the topic, which it needs to manage it', { topic, filter })
   }
 
   grants(topic: string, filter?: string): { readonly read: boolean; readonly write: boolean } {
-    return { read: this.#reads(filter ?? topic), write: filter === undefined && this.#writes(topic) }
+    return { read: this.#reads(topic, filter), write: filter === undefined && this.#writes(topic) }
   }
 
   /** The id is one level, whatever its characters, so that a rule about '$kafka/group/+' is about all groups. */
@@ -69,16 +69,18 @@ export class RuleRights implements Rights {
     return this.seesGroup(group) || this.#deny('subscribe', 'use the consumer group', { group })
   }
 
-  #reads(filter: string): boolean {
+  #reads(topic: string, filter: string | undefined): boolean {
     const { version } = this.#security
     const { account } = this.#access
     if (version !== this.#version || account !== this.#account || this.#readable.size >= REMEMBERED_MAX) this.#readable.clear()
     this.#version = version
     this.#account = account
-    const known = this.#readable.get(filter)
+    const key = filter === undefined ? `topic ${topic}` : `view ${topic} ${filter}`
+    const known = this.#readable.get(key)
     if (known !== undefined) return known
-    const may = this.#access.maySubscribe(filter, KAFKA_QOS)
-    if (filter.length <= REMEMBERED_LENGTH_MAX) this.#readable.set(filter, may)
+    const may =
+      this.#access.maySubscribe(filter ?? topic, KAFKA_QOS) && (filter === undefined || !this.#access.deniesByName(topic, KAFKA_QOS))
+    if (key.length <= REMEMBERED_LENGTH_MAX) this.#readable.set(key, may)
     return may
   }
 

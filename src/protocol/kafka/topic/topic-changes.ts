@@ -25,6 +25,8 @@ export interface NewTopic {
 export interface ChangeOptions {
   /** Everything is checked, and nothing is changed. */
   readonly validateOnly?: boolean
+  /** The client may not use up the partitions of the cluster (D-996). */
+  readonly hasQuota?: boolean
 }
 
 export interface ChangesHost {
@@ -34,6 +36,8 @@ export interface ChangesHost {
 }
 
 const REPLICAS_MAX = 5
+/** Fractions of kafka.partitions_max up to which a client with a quota may fill one topic, and the cluster. */
+const QUOTA = { topic: 0.25, cluster: 0.9 } as const
 
 /** All methods reject as writes of the metadata do. */
 export class TopicChanges {
@@ -61,7 +65,8 @@ export class TopicChanges {
       if (taken !== undefined) return taken
       const settings = changeSettings({}, topic.settings ?? [], this.#config())
       if (settings instanceof Refusal) return settings
-      const refusal = topic.flaw ?? checkCounts(partitionCount, replicationFactor) ?? this.#checkRoom(partitionCount, entries)
+      const refusal =
+        topic.flaw ?? checkCounts(partitionCount, replicationFactor) ?? this.#checkRoom(partitionCount, partitionCount, entries, options)
       // A majority decides, so an even number of replicas would bear no more failures than one less.
       const replicas = replicationFactor === undefined ? {} : { replicas: Math.min(replicationFactor | 1, REPLICAS_MAX) }
       return refusal ?? { id, partitionCount, ...replicas, settings }
@@ -78,7 +83,8 @@ export class TopicChanges {
       const entry = entries.get(name)
       if (entry === undefined) return this.#missing(name)
       const added = partitionCount - entry.partitionCount
-      if (added > 0) return options.flawOf?.(added) ?? this.#checkRoom(added, entries) ?? { ...entry, partitionCount }
+      if (added > 0)
+        return options.flawOf?.(added) ?? this.#checkRoom(added, partitionCount, entries, options) ?? { ...entry, partitionCount }
       const message = `Topic already has ${entry.partitionCount} partition(s); ${partitionCount} would not be an increase.`
       return new Refusal(KAFKA_ERROR.invalidPartitions, message)
     })
@@ -152,11 +158,11 @@ export class TopicChanges {
     return undefined
   }
 
-  #checkRoom(added: number, entries: TopicEntries): Refusal | undefined {
+  #checkRoom(added: number, ofTopic: number, entries: TopicEntries, { hasQuota }: ChangeOptions): Refusal | undefined {
     const { partitionsMax } = this.#config().kafka
     let count = 0
     for (const { partitionCount } of entries.values()) count += partitionCount
-    if (count + added <= partitionsMax) return undefined
+    if (count + added <= partitionsMax) return hasQuota ? checkQuota(ofTopic, count + added, partitionsMax) : undefined
     const message = `The cluster has ${count} partitions, and ${added} more would be above kafka.partitions_max (${partitionsMax}).`
     return new Refusal(KAFKA_ERROR.policyViolation, message)
   }
@@ -173,4 +179,15 @@ function checkCounts(partitionCount: number, replicationFactor: number | undefin
     return new Refusal(KAFKA_ERROR.invalidReplicationFactor, 'Replication factor must be larger than 0, or -1 to use the default value.')
   }
   return partitionCount < 1 ? new Refusal(KAFKA_ERROR.invalidPartitions, 'Number of partitions must be larger than 0.') : undefined
+}
+
+function checkQuota(ofTopic: number, ofCluster: number, partitionsMax: number): Refusal | undefined {
+  const topicMax = Math.ceil(QUOTA.topic * partitionsMax)
+  const clusterMax = Math.ceil(QUOTA.cluster * partitionsMax)
+  if (ofTopic <= topicMax && ofCluster <= clusterMax) return undefined
+  const quota = `${topicMax} partitions in a topic and ${clusterMax} in the cluster`
+  return new Refusal(
+    KAFKA_ERROR.policyViolation,
+    `A client restricted by ACL rules may not exceed ${quota}. Use a superuser, or raise kafka.partitions_max.`,
+  )
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The access rules on every way to a topic or group, and what becomes of connections when rules and users change or the node stops.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'
 import { FETCH, LIST_OFFSETS } from '../../../../src/protocol/kafka/fetch/fetch-api.ts'
+import { DELETE_GROUPS } from '../../../../src/protocol/kafka/group/message/admin-messages.ts'
 import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { PRODUCE } from '../../../../src/protocol/kafka/produce/produce-api.ts'
 import { encodeHeaders, KafkaBatchWriter } from '../../../../src/protocol/kafka/record/kafka-batch-writer.ts'
@@ -22,13 +24,13 @@ const configOf = ({ reads = '"in", "own", "sensors/open/#"', ann = '{ user_name 
 [security]
 users = [{ user_name = "root", password = "secret", superuser = true }, ${ann}]
 acl = [
-  { permission = "deny", action = "all", topics = ["$kafka/group/billing"] },
+  { permission = "deny", action = "all", topics = ["$kafka/group/billing", "denied-view"] },
   { permission = "allow", action = "subscribe", topics = [${reads}, "closed-view"] },
   { permission = "allow", action = "publish", topics = ["out", "own", "closed-view"] },
   { permission = "deny", action = "all", topics = ["#"] },
 ]
 [kafka]
-topic = [{ name = "open-view", filter = "sensors/open/+" }, { name = "closed-view", filter = "sensors/+/temp" }]
+topic = [{ name = "denied-view", filter = "sensors/open/+" }, { name = "open-view", filter = "sensors/open/+" }, { name = "closed-view", filter = "sensors/+/temp" }]
 `
 
 function produceTo(name: string, acks = -1) {
@@ -65,6 +67,25 @@ test('rights of Kafka clients', async (context) => {
   const [root, ann] = [await loggedIn('root'), await loggedIn('ann')]
   await root.call(CREATE_TOPICS, { topics: ['in', 'out', 'own', 'other'].map((name) => ({ name })) })
   for (const name of ['in', 'other']) await root.call(PRODUCE, produceTo(name))
+
+  await context.test('a deny rule on the name of a view holds although its filter is allowed', async () => {
+    assert.ok(has(await ann.call(FETCH, fetchOf({ name: 'denied-view' }), 12), 29))
+  })
+
+  await context.test('deleting a group needs read permission on the topics of its offsets', async () => {
+    for (const name of ['in', 'other']) await root.call(OFFSET_COMMIT, commitOf(`of-${name}`, name))
+    const { results } = await ann.call(DELETE_GROUPS, { groupIds: ['of-in', 'of-other'] })
+    assert.deepEqual(
+      results.map(({ error }) => error),
+      [0, 30],
+    )
+  })
+
+  await context.test('only an unrestricted client may give one topic more than a quarter of all partitions', async () => {
+    const grow = async (client: WireClient, partitionCount: number) =>
+      (await client.call(CREATE_PARTITIONS, { topics: [{ name: 'own', partitionCount }], validateOnly: true })).topics[0]?.error
+    assert.deepEqual([await grow(ann, 1024), await grow(ann, 1025), await grow(root, 4000)], [0, 44, 0])
+  })
 
   await context.test('a real consumer reads in a group although the last rule denies everything', async () => {
     const sasl = { mechanism: 'plain', username: 'ann', password: 'secret' } as const

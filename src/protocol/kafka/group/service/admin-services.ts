@@ -87,12 +87,17 @@ function describeConsumers(
   return side.coordinator.use(groupId, 'find', found, (error) => ({ groupId, error }))
 }
 
-function deleteGroup({ coordinator }: GroupSide, { rights }: Caller, groupId: string): KafkaError | Promise<KafkaError> {
+/** Deleting a group deletes its offsets, so it needs read permission on their topics, as OffsetDelete does. */
+function deleteGroup({ coordinator, topics }: GroupSide, { rights }: Caller, groupId: string): KafkaError | Promise<KafkaError> {
   if (!rights.mayUseGroup(groupId)) return KAFKA_ERROR.groupAuthorizationFailed
-  return coordinator.use(
+  const mayRead = (id: string): boolean => {
+    const topic = topics.byId(id)
+    return topic === undefined || rights.mayRead(topic.name, topic.filter)
+  }
+  return coordinator.use<KafkaError>(
     groupId,
     'find',
-    (group) => coordinator.delete(group),
+    (group) => ([...group.offsets.topics.keys()].every(mayRead) ? coordinator.delete(group) : KAFKA_ERROR.groupAuthorizationFailed),
     (error) => error,
   )
 }

@@ -4,7 +4,7 @@ import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
-import { type Service, serve } from '../../service.ts'
+import { isRestricted, type Service, serve } from '../../service.ts'
 import { notAuthorized, Refusal } from '../refusal.ts'
 import { checkName, type NewTopic } from '../topic-changes.ts'
 import type { TopicSide } from '../topic-side.ts'
@@ -62,7 +62,9 @@ export const createTopicsService = ({ topics, places, settings }: TopicSide): Se
       // Rights are rules about valid names.
       async (one) =>
         checkName(one.name) ??
-        (caller.rights.mayWrite(one.name) ? topics.changes.create(newTopicOf(one), { validateOnly }) : notAuthorized()),
+        (caller.rights.mayWrite(one.name)
+          ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota: isRestricted(caller.rights) })
+          : notAuthorized()),
     )
     return {
       topics: outcomes.map(([{ name }, outcome]) => ({
@@ -90,7 +92,10 @@ export const createPartitionsService = ({ topics }: TopicSide): Service =>
           if (assignments.length === added) return checkAssignments(assignments.map(({ brokers }) => brokers))
           return invalidAssignment(`${added} partition(s) are to be added, but ${assignments.length} assignment(s) were specified.`)
         }
-        return checkManager(caller.rights, topics, name) ?? topics.changes.grow(name, partitionCount, { validateOnly, flawOf })
+        return (
+          checkManager(caller.rights, topics, name) ??
+          topics.changes.grow(name, partitionCount, { validateOnly, flawOf, hasQuota: isRestricted(caller.rights) })
+        )
       },
     )
     return { topics: outcomes.map(([{ name }, outcome]) => ({ name, ...errorOf(outcome) })) }

@@ -4,7 +4,7 @@ import { namingLiveNodes } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import { type Call, type Service, serve } from '../../service.ts'
+import { type Call, isRestricted, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { checkName } from '../topic-changes.ts'
 import { controllerOf, type TopicSide } from '../topic-side.ts'
@@ -108,10 +108,11 @@ async function lookFor(side: TopicSide, request: Request, { caller }: Call, miss
   if ((await orTimeout(topics.upToDate())) instanceof Refusal) return new Map(missing.map((one) => [one, KAFKA_ERROR.leaderNotAvailable]))
   const errors = new Map<Wanted, KafkaError>()
   if (!request.allowsCreation || !context.config().kafka.autoCreateTopics) return errors
+  const hasQuota = isRestricted(caller.rights)
   const create = async (wanted: Wanted): Promise<void> => {
     const name = wanted.name ?? ''
     if (isById(wanted) || topics.byName(name) !== undefined || NEVER_AUTO_CREATED.has(name) || !caller.rights.mayWrite(name)) return
-    const outcome = await orTimeout(topics.changes.create({ name }))
+    const outcome = await orTimeout(topics.changes.create({ name }, { hasQuota }))
     if (!(outcome instanceof Refusal) || outcome.error === KAFKA_ERROR.topicAlreadyExists) return
     // The response has no room for the reason.
     caller.refused('a topic was not created', { topic: name, reason: outcome.message })
