@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logs and the clients of a node with the broker or engine role.
+
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
+import { Slicer } from '#base/pace/slicer'
 import type { Ports } from '#base/port/ports'
 import { registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
@@ -65,13 +67,14 @@ export function composeMessaging(
   ])
   meta.topicSettings.demand((table) => broker.problemOf(table) ?? archives.problemOf(table))
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
+  const slicer = new Slicer(ports.clock)
   const connectors = new Connectors(ports, config, {
     store: engine,
     kv: meta.kv,
     tables: meta.tables,
     standing: cluster?.side.standing,
     properties,
-    decompress: (codec, bytes) => decompress(ports.compression, codec, bytes),
+    decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
     storeWhole: (filters) => broker.shared.router.storeWhole('connectors', filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })

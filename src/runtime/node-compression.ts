@@ -1,22 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compression by Node's zlib.
-import { constants, gunzipSync, gzipSync } from 'node:zlib'
+import { promisify } from 'node:util'
+import { constants, gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Compression } from '#base/port/compression'
+
+/** Each chunk costs a round trip to the thread pool. */
+const CHUNK_BYTES = 256 * 1024
 
 export class NodeCompression implements Compression {
   gunzip(bytes: Buffer, bytesMax: number): Buffer {
     try {
       return gunzipSync(bytes, { maxOutputLength: bytesMax })
     } catch (cause) {
-      if ((cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE')
-        throw new PlatformError(ERROR_CODES.tooLarge, `the decompressed content has more than ${bytesMax} bytes`, { cause })
-      throw new PlatformError(ERROR_CODES.invalid, `gzip: ${messageOf(cause)}`, { cause })
+      throw gunzipError(cause, bytesMax)
     }
   }
 
   gzip(bytes: Buffer): Buffer {
     return gzipSync(bytes, { level: constants.Z_BEST_SPEED })
   }
+
+  async gunzipAsync(bytes: Buffer, bytesMax: number): Promise<Buffer> {
+    try {
+      // With the size from the trailer, the content arrives in one chunk and is not concatenated on the event loop.
+      const chunkSize = Math.max(CHUNK_BYTES, Math.min(bytes.readUInt32LE(bytes.length - 4), bytesMax) + 1)
+      return await promisify(gunzip)(bytes, { maxOutputLength: bytesMax, chunkSize })
+    } catch (cause) {
+      throw gunzipError(cause, bytesMax)
+    }
+  }
+
+  gzipAsync(bytes: Buffer): Promise<Buffer> {
+    return promisify(gzip)(bytes, { level: constants.Z_BEST_SPEED, chunkSize: CHUNK_BYTES })
+  }
 }
+
+const gunzipError = (cause: unknown, bytesMax: number): PlatformError =>
+  (cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE'
+    ? new PlatformError(ERROR_CODES.tooLarge, `the decompressed content has more than ${bytesMax} bytes`, { cause })
+    : new PlatformError(ERROR_CODES.invalid, `gzip: ${messageOf(cause)}`, { cause })

@@ -1,25 +1,54 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where snappy, LZ4 and Zstandard write what they decompress: bytes of the input, and repetitions of earlier output. It grows with what is written, never with what the input announces.
+
 import { PlatformError } from '../error.ts'
 import { ERROR_CODES } from '../error-code.ts'
+import { LARGE, type Pause } from '../pace/slicer.ts'
 
 /** Shorter runs are copied faster byte by byte than by a call into native code. */
 const LOOPED_BYTES_MAX = 32
 const FIRST_BYTES_MIN = 1024
+/** Work between two pauses of a decoder, in bytes of output. */
+export const SLICE_BYTES = 128 * 1024
+/** Content above this size counts as large work. */
+export const LARGE_BYTES = 2 * 1024 * 1024
+/** What a frame or block counts towards a slice, even if it is empty. */
+const BLOCK_COST_BYTES = 2048
 
 /** Every method throws tooLarge when the output would exceed its limit. */
 export class Output {
   readonly #bytesMax: number
   #bytes: Buffer
   #at = 0
+  #pauseAt = SLICE_BYTES
+  #windowStart = 0
+  /** Decoders also verify checksums, declared sizes and windows, as the reference libraries do. */
+  readonly isStrict: boolean
 
-  constructor(expectedBytes: number, bytesMax: number) {
+  constructor(expectedBytes: number, bytesMax: number, isStrict = false) {
+    this.isStrict = isStrict
     this.#bytesMax = bytesMax
     this.#bytes = Buffer.allocUnsafe(Math.min(bytesMax, Math.max(FIRST_BYTES_MIN, expectedBytes)))
   }
 
   get size(): number {
     return this.#at
+  }
+
+  get isPauseDue(): boolean {
+    return this.#at >= this.#pauseAt
+  }
+
+  /** Begins the next slice. The decoder yields the result. */
+  pause(): Pause {
+    this.#pauseAt = this.#at + SLICE_BYTES
+    return this.#at > LARGE_BYTES ? LARGE : undefined
+  }
+
+  /** Called for each frame and block. An independent one may not repeat earlier output. */
+  beginBlock(isIndependent: boolean): void {
+    this.#pauseAt -= BLOCK_COST_BYTES
+    if (isIndependent && this.isStrict) this.#windowStart = this.#at
   }
 
   /** Appends `length` bytes of `source` from `start` on. The caller has seen that they are there. */
@@ -33,7 +62,7 @@ export class Output {
 
   /** Appends `length` bytes that begin `distance` before the end; they may run into the bytes that this appends. Throws invalid. */
   repeat(distance: number, length: number): void {
-    if (distance <= 0 || distance > this.#at) throw undecodable('a repetition begins outside of the content')
+    if (distance <= 0 || distance > this.#at - this.#windowStart) throw undecodable('a repetition begins outside of the content')
     const bytes = this.#room(length)
     const from = this.#at - distance
     const end = this.#at + length

@@ -3,13 +3,15 @@
 //
 //   block   := content length varint | element*
 //   element := tag u8, whose low two bits say: 0 literal | 1, 2, 3 repetition with a distance of 11, 16, 32 bits, little-endian
+import type { Sliced } from '../pace/slicer.ts'
 import { type Output, requireBytes, undecodable } from './output.ts'
 
 /** The tag of a longer literal says how many bytes its length has. */
 const LITERAL_IN_TAG_MAX = 60
 
 /** Throws invalid and tooLarge. */
-export function decodeSnappyBlock(input: Buffer, start: number, end: number, output: Output): void {
+export function* decodeSnappyBlock(input: Buffer, start: number, end: number, output: Output): Sliced<void> {
+  output.beginBlock(true)
   let at = start
   let expectedSize = output.size
   for (let factor = 1, byte = 0x80; byte >= 0x80; factor *= 128) {
@@ -18,6 +20,7 @@ export function decodeSnappyBlock(input: Buffer, start: number, end: number, out
     expectedSize += (byte & 0x7f) * factor
   }
   while (at < end) {
+    if (output.isPauseDue) yield output.pause()
     const tag = input[at++] as number
     const kind = tag & 3
     let length = (tag >>> 2) + 1

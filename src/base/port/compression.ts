@@ -6,4 +6,8 @@ export interface Compression {
   gunzip(bytes: Buffer, bytesMax: number): Buffer
   /** A gzip stream of the bytes, made quickly rather than small. */
   gzip(bytes: Buffer): Buffer
+  /** `gunzip` off the event loop. */
+  gunzipAsync(bytes: Buffer, bytesMax: number): Promise<Buffer>
+  /** `gzip` off the event loop. */
+  gzipAsync(bytes: Buffer): Promise<Buffer>
 }

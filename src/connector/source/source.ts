@@ -70,7 +70,7 @@ export interface SourceServices {
   readonly hashing: Pick<Hashing, 'hmac' | 'isEqual'>
   readonly socket: SourceClients['socket']
   /** The records of a Kafka batch, by the number of its codec. Throws invalid and tooLarge. */
-  readonly decompress: (codec: number, bytes: Buffer) => Buffer
+  readonly decompress: (codec: number, bytes: Buffer) => Buffer | Promise<Buffer>
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

@@ -105,6 +105,10 @@ export interface TailSink {
   onCommitted(log: LogId, batch: RecordBatch): void
   /** The records of `log` from `from` to its end of now were not handed over, and are there to be read: this node was so far behind the others that it was given their state. */
   onSkipped?(log: LogId, from: Position): void
+  /** The packed records from `from` to the current end of a partition were too costly to unpack synchronously. The sink reads them from the log. */
+  onDeferred?(log: LogId, from: Position, topics: readonly string[]): void
+  /** Whether deferred records are still being delivered. Later ones are then deferred too, to keep their order. */
+  hasDeferred?(log: LogId): boolean
 }
 
 export interface EngineClient {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Logs that are partitions of a topic, and what else is asked by those who address a log by itself, as Kafka's clients do. They append to it and read it through the EngineClient.
+import type { Sliced } from '#base/pace/slicer'
 import type { RecordBatch } from '../record/record-batch.ts'
 import type { LogId, PartitionName, Position } from './engine-client.ts'
 
@@ -54,15 +55,23 @@ export type KeepsMessage = (delta: number, key: MessageKey | undefined, isTombst
 /** What is left of a packed record: all of it, nothing, or a payload with some of its messages, each at its own position. */
 export type Remainder = 'all' | 'none' | { readonly payload: Buffer; readonly newestMs: number }
 
+/** The messages of a packed record at positions in [from, to), in batches small enough to deliver without a pause. */
+export interface Unpacked {
+  readonly from: Position
+  readonly to: Position
+  /** They have the base position, time and term of the packed record. */
+  readonly batches: readonly RecordBatch[]
+}
+
 /** The messages of a packed record, as the logs have to know them. The protocol whose format it is says so. */
 export interface PackedFormat {
   /**
-   * Of a batch that is one packed record: a batch without packed records, with the same base position, time and term, and each message at its own position. Undefined when no message is left: a
-   * record that can't be read is left out, counted and logged.
+   * Unpacks a range that includes `position` from a batch that is one packed record: the whole record, unless it is unusually large. Unreadable messages are
+   * left out, counted and logged.
    */
-  unpack(log: LogId, batch: RecordBatch): RecordBatch | undefined
+  unpack(log: LogId, batch: RecordBatch, position: Position): Sliced<Unpacked>
   /** Asks `keeps` about each message in the payload of a packed record, in order. Of a payload that can't be read, all is left. */
-  thin(payload: Buffer, keeps: KeepsMessage): Remainder
+  thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder>
 }
 
 export interface PartitionClient {

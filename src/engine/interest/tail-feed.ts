@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hands committed batches to the broker, if it wants any of their topics (D4), and to the consumers of shared groups. Packed records are unpacked once for all of them, and only if one of them wants the topic.
+
 import { assert } from '#base/assert'
+import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { Unpacker } from '../log/read/unpacker.ts'
@@ -8,11 +10,21 @@ import type { CommitListener } from '../log/stripe-machine.ts'
 import { InterestTable } from './interest-table.ts'
 import { ShareTable } from './share-table.ts'
 
+/** Time per event-loop turn for unpacking and delivering packed records. Subscribers read the rest from the log (D-995). */
+const PACKED_TURN_MS = 10
+
 export class TailFeed implements CommitListener {
   readonly interest = new InterestTable()
   readonly shares = new ShareTable()
-  readonly unpacker = new Unpacker()
+  readonly unpacker: Unpacker
+  readonly #clock: Clock
   #sink: TailSink | undefined
+  #deadlineMs: number | undefined
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.unpacker = new Unpacker(clock)
+  }
 
   attach(sink: TailSink): void {
     assert(this.#sink === undefined, 'an in-process engine has one client')
@@ -21,8 +33,27 @@ export class TailFeed implements CommitListener {
 
   onCommitted(log: LogId, batch: RecordBatch): void {
     if (!batch.hasPacked) this.#hand(log, batch)
-    else if (this.interest.wantsAny(batch.topics) || this.shares.wantsAny(batch.topics))
-      for (const messages of this.unpacker.plain(log, batch)) this.#hand(log, messages)
+    else if (this.interest.wantsAny(batch.topics) || this.shares.wantsAny(batch.topics)) this.#handPacked(log, batch)
+  }
+
+  #handPacked(log: LogId, batch: RecordBatch): void {
+    const stoppedAt = this.#sink?.hasDeferred?.(log)
+      ? batch.basePosition
+      : this.unpacker.feed(log, batch, this.#hasTime, (messages) => this.#hand(log, messages))
+    if (stoppedAt === undefined) return
+    this.#sink?.onDeferred?.(log, stoppedAt, batch.topics)
+    this.shares.onSkipped(log, stoppedAt)
+  }
+
+  readonly #hasTime = (): boolean => {
+    const nowMs = this.#clock.monotonic()
+    if (this.#deadlineMs === undefined) {
+      this.#deadlineMs = nowMs + PACKED_TURN_MS
+      this.#clock.endOfTurn(() => {
+        this.#deadlineMs = undefined
+      })
+    }
+    return nowMs < this.#deadlineMs
   }
 
   #hand(log: LogId, batch: RecordBatch): void {

@@ -70,7 +70,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly name = 'engine'
   readonly #ports: EnginePorts
   readonly #options: EngineOptions
-  readonly #feed = new TailFeed()
+  readonly #feed: TailFeed
   readonly #table: LogTable
   readonly topics: TopicList
   readonly partitions: Partitions
@@ -108,6 +108,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   ) {
     this.#ports = ports
     this.#options = options
+    this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
     this.#partitionCare = new PartitionCare(ports.kv)
     const stored = this.#growth.after(this.#feed, this.#partitionCare)

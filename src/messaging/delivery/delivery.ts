@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The live end of the delivery path: each committed batch, once, to the subscribers of this broker (D3). At once where they are few; where they are many, they are served
 // in turns of the loop (`fan-out-turns`), and so is whoever has not had an earlier batch yet.
+
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { DeferredReads } from './deferred-reads.ts'
 import type { FanOutTurns } from './fan-out-turns.ts'
 import type { Route, SubscriptionTable } from './subscription-table.ts'
 
@@ -18,18 +20,39 @@ export class Delivery implements TailSink {
   readonly #table: SubscriptionTable
   readonly #fanOut: FanOutTurns
   readonly #clock: Clock
+  readonly #deferred: DeferredReads | undefined
   readonly #cursor = new RecordCursor()
   #routes: Route[] = []
   /** Since the count was last set to zero, which happens at the end of a turn in which much was delivered. */
   #copies = 0
 
-  constructor(table: SubscriptionTable, fanOut: FanOutTurns, clock: Clock) {
+  constructor(table: SubscriptionTable, fanOut: FanOutTurns, clock: Clock, deferred?: DeferredReads) {
+    this.#deferred = deferred
     this.#table = table
     this.#fanOut = fanOut
     this.#clock = clock
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
+    this.#route(log, batch, false)
+  }
+
+  /** Subscribers with a cursor catch up by themselves. The log is read once for all QoS 0 subscribers. */
+  onDeferred(log: LogId, from: Position, topics: readonly string[]): void {
+    for (const topic of topics) for (const { subscriber } of this.#table.route(topic)) subscriber.skipped?.(log, from)
+    this.#deferred?.add(log, from, {
+      topics,
+      isWanted: () => topics.some((topic) => this.#table.route(topic).some(isQos0)),
+      isCongested: () => this.#fanOut.holds(PUBLISHER_NONE),
+      deliver: (batch) => this.#route(log, batch, true),
+    })
+  }
+
+  hasDeferred(log: LogId): boolean {
+    return this.#deferred?.has(log) === true
+  }
+
+  #route(log: LogId, batch: RecordBatch, isQos0Only: boolean): void {
     const topics = batch.topics
     const routes = this.#routes
     const fanOut = this.#fanOut
@@ -37,7 +60,8 @@ export class Delivery implements TailSink {
     let count = 0
     let isWide = false
     for (let at = 0; at < topics.length; at++) {
-      const route = this.#table.route(topics[at] as string)
+      const all = this.#table.route(topics[at] as string)
+      const route = isQos0Only ? all.filter(isQos0) : all
       routes[at] = route
       if (route.length > widthMax) isWide = true
       else count += route.length
@@ -91,3 +115,5 @@ export class Delivery implements TailSink {
     this.#copies = 0
   }
 }
+
+const isQos0 = ({ qos }: Route[number]): boolean => qos === 0

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts together what serves producers and consumers. Names every part and decides nothing.
+
 import { LoopShare } from '#base/pace/loop-share'
+import { Slicer } from '#base/pace/slicer'
 import type { Brokers } from './cluster/brokers.ts'
 import type { KafkaContext } from './context.ts'
 import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'
@@ -12,6 +14,7 @@ import { PartitionEnds } from './fetch/partition-ends.ts'
 import { PartitionLookup } from './fetch/partition-lookup.ts'
 import { PartitionReader } from './fetch/partition-reader.ts'
 import { TimeSearch } from './fetch/time-search.ts'
+import { ViewScanner } from './fetch/view-scanner.ts'
 import { AlarmHold } from './produce/alarm-hold.ts'
 import { INIT_PRODUCER_ID, PRODUCE } from './produce/produce-api.ts'
 import { ProduceService } from './produce/produce-service.ts'
@@ -36,7 +39,7 @@ export function composeRecords(
   const produce = new ProduceService({ ports, store, topics, standing, alarms: new AlarmHold([shared.diskAlarm, shared.memoryAlarm]) })
   const producerIds = new ProducerIds(kv)
 
-  const ends = new PartitionEnds(store, partitions, topics)
+  const ends = new PartitionEnds(store, partitions, topics, new ViewScanner(clock, store))
   const lookup = new PartitionLookup(topics, standing)
   const reader = new PartitionReader(clock, store, new ViewBatches(properties))
   const share = new LoopShare(clock)
@@ -46,7 +49,7 @@ export function composeRecords(
   })
   const losses = new LossNotice(clock, brokers, waiters)
   const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters, losses })
-  const search = new TimeSearch({ compression, store, partitions, reader, share })
+  const search = new TimeSearch({ compression, store, partitions, reader, share, slicer: new Slicer(clock) })
   const offsets = new OffsetService({ topics, lookup, ends, search })
 
   const services = [

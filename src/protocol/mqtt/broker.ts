@@ -33,7 +33,7 @@ import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
-import { Delivery, type OutgoingMessage, type PublishOwner, type ShardStore, type TopicPolicy } from '#messaging'
+import { DeferredReads, Delivery, type OutgoingMessage, type PublishOwner, type ShardStore, type TopicPolicy } from '#messaging'
 import { decodeMessageProperties, encodeMessageProperties, REASON } from './codec/index.ts'
 import { type BrokerAnswers, composeBroker, type OwnedContext, settingsOf } from './compose.ts'
 import type { ClusterParts } from './compose-cluster.ts'
@@ -119,7 +119,7 @@ export class Broker implements Component {
       () => this.#context.config,
       clock,
     )
-    store.attach(new Delivery(table, fanOut, clock))
+    store.attach(new Delivery(table, fanOut, clock, new DeferredReads(ports, store)))
   }
 
   /** What other protocols use too. It is started and stopped with this broker. */

@@ -9,12 +9,14 @@
 //   block  := contents | compression u8 (0 none, 1 snappy) | masked CRC-32C of both u32 LE; a handle counts the contents only
 //   footer := checksum type u8 (1 CRC-32C) | metaindex handle | index handle | zeros, 41 bytes up to here | version u32 LE | magic u64 LE
 //   index  := (0 | key length | key | handle)* | restarts; before version 4 the length of the handle is before the key. All numbers are varints.
+
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
 import { crc32c } from '#base/binary/crc32c'
 import { Output } from '#base/compression/output'
 import { decodeSnappyBlock } from '#base/compression/snappy-block'
 import { isPlatformError } from '#base/error'
+import { runSync } from '#base/pace/slicer'
 import { storeDamaged } from './rocksdb-error.ts'
 
 /** A start reads no more than this, newest tables first; later ones are read by compactions, which verify. Takes about 3 s from a fast disk. */
@@ -181,7 +183,7 @@ function decompress(input: Buffer): Buffer | undefined {
   const size = new VarintReader(input, 0, input.length).number() ?? 0
   const output = new Output(size, size)
   try {
-    decodeSnappyBlock(input, 0, input.length, output)
+    runSync(decodeSnappyBlock(input, 0, input.length, output))
     return output.finish()
   } catch (error) {
     if (isPlatformError(error)) return undefined

@@ -4,13 +4,17 @@ import type { PackedFormat } from '#contract/client/partition-client'
 import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 export const NESTED_FORMAT: PackedFormat = {
-  unpack: (_log, batch) => {
+  *unpack(_log, batch) {
+    yield
     const cursor = new RecordCursor()
     cursor.reset(batch)
     cursor.next()
     const messages = RecordBatch.parse(Buffer.from(batch.bytes.subarray(cursor.payloadStart, cursor.end)))
     messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
-    return messages
+    return { from: cursor.position, to: cursor.position + cursor.count, batches: [messages] }
   },
-  thin: () => 'all',
+  *thin() {
+    yield
+    return 'all'
+  },
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Packed records in a format of the tests: their payload is a JSON list of messages.
+import type { Sliced } from '#base/pace/slicer'
 import type { LogId } from '#contract/client/engine-client'
-import type { KeepsMessage, PackedFormat, Remainder } from '#contract/client/partition-client'
+import type { KeepsMessage, PackedFormat, Remainder, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -24,10 +25,11 @@ export function packedBatch(topic: string, texts: readonly string[], fields: Par
 }
 
 export class JsonFormat implements PackedFormat {
-  unpacked = 0
+  unpacked = 0;
 
   /** The payload of each message is its value. */
-  unpack(_log: LogId, batch: RecordBatch): RecordBatch | undefined {
+  *unpack(_log: LogId, batch: RecordBatch): Sliced<Unpacked> {
+    yield
     this.unpacked++
     const cursor = new RecordCursor()
     cursor.reset(batch)
@@ -38,13 +40,15 @@ export class JsonFormat implements PackedFormat {
       const topic = builder.topic(batch.topics[0] as string)
       builder.append(topic, 1 | ATTRIBUTE.key, 0, 0, -1, NONE, payload, 0, payload.length, delta, Buffer.from(key))
     }
-    if (builder.recordCount === 0) return undefined
+    const range = { from: cursor.position, to: cursor.position + cursor.count }
+    if (builder.recordCount === 0) return { ...range, batches: [] }
     const messages = builder.build()
     messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
-    return messages
+    return { ...range, batches: [messages] }
   }
 
-  thin(payload: Buffer, keeps: KeepsMessage): Remainder {
+  *thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
+    yield
     const all = parse(payload)
     const left = all.filter(([delta, key, value]) => {
       const bytes = Buffer.from(key)

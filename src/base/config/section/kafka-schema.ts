@@ -51,6 +51,10 @@ export const KAFKA = section('Kafka clients, on the same stored messages. Off un
     reload: true,
     text: 'Largest batch of messages, as its producer has compressed it, in topics without max.message.bytes.',
   }),
+  validateCompressed: boolean({
+    default: true,
+    text: 'Whether compressed batches are decompressed and validated before they are stored. Turning it off saves CPU time, but one corrupt batch then blocks the consumers of its partition.',
+  }),
 
   // Consumer groups.
   initialRebalanceDelay: duration({

@@ -100,7 +100,9 @@ export class ArchivedReads {
     const lists = found.map(({ batches }) => batches)
     const merged = isPlain ? { batches: lists[0] ?? [], leftOut: 0 } : mergeRecords(lists, end, hidden)
     const isPacked = !asStored && merged.batches.some(({ hasPacked }) => hasPacked)
-    const { batches, next = end } = isPacked ? this.#unpacker.page(machine.log, merged.batches, first, limits) : { ...merged, next: end }
+    const { batches, next = end } = isPacked
+      ? await this.#unpacker.page(machine.log, merged.batches, first, limits)
+      : { ...merged, next: end }
     const removed = merged.leftOut + removedOfOthers(machine, filters, first, next)
     this.#context.probe.reached(local === undefined ? 'engine.archive.read' : 'engine.archive.read-merged')
     return {
@@ -150,7 +152,7 @@ export class ArchivedReads {
       left = left.filter((position) => position >= pack.to)
       if (within.length === 0) continue
       for (const batch of await access.read(machine.log, series, pack, (placed) => packs.fetch(placed, within)))
-        batches.push(...(batch.hasPacked ? this.#unpacker.pick(machine.log, batch, new Set(within)) : [batch]))
+        batches.push(...(batch.hasPacked ? await this.#unpacker.pick(machine.log, batch, new Set(within)) : [batch]))
     }
     return batches
   }

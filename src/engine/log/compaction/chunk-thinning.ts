@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goes through the messages in the chunks of a log of type segment, and rewrites chunks with the messages that stay. These move into the store (as references that hold their records,
 // reference.ts), in the write that changes their chunk, so a crash leaves each chunk as it was or as it is to be. Chunks move in the order of the log: snapshots rely on that.
+
 import { must } from '#base/assert'
+import { type Sliced, Slicer } from '#base/pace/slicer'
 import type { Clock } from '#base/port/clock'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import type { MessageKey, PackedFormat } from '#contract/client/partition-client'
+import type { KeepsMessage, MessageKey, PackedFormat, Remainder } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type Chunk, encodeChunk } from '../store/key-layout.ts'
@@ -14,8 +16,6 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
 /** One step takes so many chunks, and no further one when it has so many bytes. */
 const STEP = { chunks: 256, bytes: 1024 * 1024 } as const
-/** A turn of the loop. One packed record may take longer by itself. */
-const TURN_MS_MAX = 5
 
 export type Keeps = (position: Position, key: MessageKey | undefined, isTombstone: boolean) => boolean
 
@@ -32,15 +32,14 @@ export class ChunkThinning {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #format: PackedFormat
-  readonly #clock: Clock
+  readonly #slicer: Slicer
   readonly #builder = new RecordBatchBuilder()
-  #turnEndsMs = 0
 
   constructor(machine: StripeMachine, format: PackedFormat, clock: Clock) {
     this.#machine = machine
     this.#store = must(machine.stored, 'only a log that is stored is compacted')
     this.#format = format
-    this.#clock = clock
+    this.#slicer = new Slicer(clock)
   }
 
   /** The first chunks that have positions in [from, to), as many as make a step. */
@@ -64,8 +63,7 @@ export class ChunkThinning {
     for (const batch of await this.#read(chunks)) {
       cursor.reset(batch)
       while (cursor.next()) {
-        if (cursor.packed !== undefined) this.#format.thin(batch.bytes.subarray(cursor.payloadStart, cursor.end), keeps)
-        if (this.#isTurnOver) await this.#nextTurn()
+        if (cursor.packed !== undefined) await this.#slicer.run(this.#thinRecord(batch, cursor, keeps))
       }
     }
   }
@@ -107,12 +105,11 @@ export class ChunkThinning {
       while (cursor.next()) {
         const { packed } = cursor
         const name = must(batch.topics[cursor.topic], 'a record has a topic of its batch')
-        const left = packed === undefined ? 'all' : this.#format.thin(batch.bytes.subarray(cursor.payloadStart, cursor.end), keepsOfRecord)
+        const left = packed === undefined ? 'all' : await this.#slicer.run(this.#thinRecord(batch, cursor, keepsOfRecord))
         isChanged ||= left !== 'all'
         if (left === 'all') builder.copy(batch, cursor, builder.topic(name), chunk.base)
         else if (left !== 'none' && packed !== undefined)
           builder.appendPacked(builder.topic(name), { ...packed, newestMs: left.newestMs }, left.payload, cursor.position - chunk.base)
-        if (this.#isTurnOver) await this.#nextTurn()
       }
     }
     const run = builder.recordCount === 0 ? undefined : builder.build()
@@ -132,16 +129,11 @@ export class ChunkThinning {
 
   async #read(chunks: readonly Chunk[]): Promise<readonly RecordBatch[]> {
     const sets = await this.#store.records.ofChunks(chunks, new Set(chunks.flatMap(({ topicIds }) => topicIds)))
-    this.#turnEndsMs = this.#clock.monotonic() + TURN_MS_MAX
     return sets.flat()
   }
 
-  get #isTurnOver(): boolean {
-    return this.#clock.monotonic() >= this.#turnEndsMs
-  }
-
-  async #nextTurn(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.after(0, resolve))
-    this.#turnEndsMs = this.#clock.monotonic() + TURN_MS_MAX
+  *#thinRecord(batch: RecordBatch, { payloadStart, end }: RecordCursor, keeps: KeepsMessage): Sliced<Remainder> {
+    yield
+    return yield* this.#format.thin(batch.bytes.subarray(payloadStart, end), keeps)
   }
 }

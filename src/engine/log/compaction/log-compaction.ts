@@ -16,8 +16,6 @@ import { KEYS_MAX, LatestPositions } from './latest-positions.ts'
 import { Survivors } from './survivors.ts'
 
 const CHUNKS_STEP = 1000
-/** Smaller files are not closed for a pass: that costs several syncs. */
-const FILE_BYTES_MIN = 256 * 1024
 /** Files are given back during a pass when so much has left them, and the store is told to give back room when so much has been replaced in it. */
 const RECLAIM_BYTES = 64 * 1024 * 1024
 
@@ -116,20 +114,25 @@ export class LogCompaction {
   }
 
   async #closeFile(): Promise<true> {
-    const { files } = this.#parts
-    if (files.pressure().bytes >= FILE_BYTES_MIN) await files.beginFile?.()
+    await this.#parts.files.beginFile?.()
     await this.#store.writer.persist()
     return true
   }
 
   /** Resolves with the bytes that have gone; with undefined when it has ended early. */
-  async #pass({ tombstoneMs }: Compaction, dirtyTo: Position, thinning: ChunkThinning, step: Step): Promise<number | undefined> {
+  async #pass(
+    { tombstoneMs, lagMaxMs = Number.POSITIVE_INFINITY }: Compaction,
+    dirtyTo: Position,
+    thinning: ChunkThinning,
+    step: Step,
+  ): Promise<number | undefined> {
     const { clock } = this.#parts
     const learned = await this.#learn(dirtyTo, thinning, step)
     if (learned === undefined) return undefined
     const { to } = learned
     const { tombstones } = this.#state
-    const survivors = new Survivors({ ...learned, last: this.#machine.end - 1, tombstones, expiredMs: clock.realtime() - tombstoneMs })
+    const expiredMs = clock.realtime() - tombstoneMs
+    const survivors = new Survivors({ ...learned, last: this.#machine.end - 1, tombstones, expiredMs })
     const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }
     for (let from: Position | undefined = 0; from < to; ) {
       const at: Position = from
@@ -150,7 +153,9 @@ export class LogCompaction {
     }
     return await step(async () => {
       await this.#save({ cleanTo: to, cleanBytes: sum.kept, tombstones: survivors.tombstones(Math.ceil(clock.realtime())) })
-      if (sum.leftStore >= RECLAIM_BYTES) await this.#parts.kv.compact?.(keysOfLog(this.#machine.log))
+      // The store keeps overwritten values in its files. They are purged at once if the topic has a deadline, else when their tombstones expire.
+      const mustPurge = (sum.leftStore > 0 && lagMaxMs < Number.MAX_SAFE_INTEGER) || tombstones.some(({ sinceMs }) => sinceMs <= expiredMs)
+      if (mustPurge || sum.leftStore >= RECLAIM_BYTES) await this.#parts.kv.compact?.(keysOfLog(this.#machine.log))
       return Math.max(0, sum.before - sum.kept)
     })
   }

@@ -136,7 +136,7 @@ export class CatchUp {
       if (this.#log.neededFrom !== neededFrom) continue
       // This replica may have let go of what was read.
       this.#log.requireHeld(from)
-      if (!asStored && progress.batches.some(hasPacked)) this.#unpack(progress, first)
+      if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first)
       const result = {
         batches: progress.batches,
         next: progress.at,
@@ -177,7 +177,7 @@ export class CatchUp {
       const wanted: Wanted = { filters: this.#everything, from: position, to: end, positions: set }
       for (const sources of sets) {
         const batch = this.#selection.select(sources, wanted, end)
-        if (batch?.hasPacked) batches.push(...this.#unpacker.pick(this.#log.log, batch, set))
+        if (batch?.hasPacked) batches.push(...(await this.#unpacker.pick(this.#log.log, batch, set)))
         else if (batch !== undefined) batches.push(batch)
       }
       done = end - 1
@@ -186,9 +186,9 @@ export class CatchUp {
   }
 
   /** Replaces what was found by its messages from `first` on, as many as the reader takes. */
-  #unpack(progress: Progress, first: Position): void {
+  async #unpack(progress: Progress, first: Position): Promise<void> {
     const { bytesMax, recordsMax } = progress
-    const { batches, next } = this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
+    const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
     progress.batches = batches
     progress.at = next ?? progress.at
   }

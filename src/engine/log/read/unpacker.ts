@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns packed records into plain messages for the readers that do not know their format. The records unpacked last are kept, for all logs together: a session takes a few
 // messages at a time, and several sessions follow each other closely (D-802).
+
 import { must } from '#base/assert'
+import { LoopShare } from '#base/pace/loop-share'
+import { attempt, type Sliced, Slicer } from '#base/pace/slicer'
+import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { PackedFormat } from '#contract/client/partition-client'
+import type { PackedFormat, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { Exclusive } from '../care/exclusive.ts'
 
-const KEPT_BYTES_MAX = 16 * 1024 * 1024
+const KEPT_BYTES_MAX = 32 * 1024 * 1024
 /** What a kept batch costs beside its bytes. An estimate. */
 const KEPT_OVERHEAD_BYTES = 256
-/** One read unpacks no further record when it has made this many bytes: unpacking holds the loop. */
+/** One read returns about this much at most, since its reader handles a page without a pause. */
 const READ_BYTES_MAX = 512 * 1024
 
 /** How much a reader takes. */
@@ -25,65 +30,100 @@ export interface PlainPage {
   readonly next: Position | undefined
 }
 
+interface Filling extends PlainPage {
+  next: Position | undefined
+  bytesLeft: number
+  recordsLeft: number
+}
+
 export class Unpacker {
   /** Without a format, packed records are passed over. */
   format: PackedFormat | undefined
   readonly #keptBytesMax: number
-  /** By log, position and length of the packed record, which compaction changes; the least recently used first. Undefined for a record without messages. */
-  readonly #kept = new Map<string, RecordBatch | undefined>()
+  /** Unpacked ranges by `keyOf` their record, least recently used first. */
+  readonly #kept = new Map<string, Unpacked[]>()
   #keptBytes = 0
-  /** Bytes that were ever unpacked. */
-  #madeBytes = 0
   readonly #builder = new RecordBatchBuilder(256)
+  readonly #slicer: Slicer
+  /** Reads from memory never wait, so a reader could otherwise go through a whole log in one turn. */
+  readonly #share: LoopShare
+  /** One record is unpacked at a time: memory is bounded, and readers of the same record share the result. */
+  readonly #unpacking = new Exclusive()
 
-  constructor(keptBytesMax = KEPT_BYTES_MAX) {
+  constructor(clock: Clock, keptBytesMax = KEPT_BYTES_MAX) {
+    this.#slicer = new Slicer(clock)
+    this.#share = new LoopShare(clock)
     this.#keptBytesMax = keptBytesMax
   }
 
-  /** The messages of a batch in order, as batches without packed records. A packed record is unpacked when its turn comes, and not at all unless it `isWanted`. */
-  *plain(log: LogId, batch: RecordBatch, isWanted: (record: RecordCursor) => boolean = always): Generator<RecordBatch, void> {
-    if (!batch.hasPacked) return yield batch
-    const cursor = new RecordCursor()
-    cursor.reset(batch)
-    while (cursor.next()) {
-      if (!isWanted(cursor)) continue
-      const messages = cursor.attributes & ATTRIBUTE.packed ? this.#messagesOf(log, batch, cursor) : this.#alone(batch, cursor)
-      if (messages !== undefined) yield messages
+  /** Passes the messages of a batch to `take` synchronously, while that is cheap. Returns the position at which it stopped, or undefined when done. */
+  feed(log: LogId, batch: RecordBatch, hasTime: () => boolean, take: (messages: RecordBatch) => void): Position | undefined {
+    for (const record of recordsOf(batch)) {
+      let range = this.#known(log, batch, record, record.position)
+      range ??= attempt(this.#unpack(log, batch, record, record.position), hasTime)
+      if (range === undefined) return record.position
+      for (const messages of range.batches) {
+        if (!hasTime()) return firstPositionOf(messages)
+        take(messages)
+      }
+      if (range.to < record.position + record.count) return range.to
     }
+    return undefined
   }
 
-  /** The messages of `stored` from a position on, as many as the limits allow and at least one, if there is one in what may be unpacked at a time. */
-  page(log: LogId, stored: readonly RecordBatch[], from: Position, limits: PageLimits): PlainPage {
-    const batches: RecordBatch[] = []
-    const left = { ...limits }
-    const madeBytesMax = this.#madeBytes + READ_BYTES_MAX
-    let next: Position | undefined
-    const isWanted = ({ position }: RecordCursor): boolean => {
-      if (left.bytesMax <= 0 || left.recordsMax <= 0 || this.#madeBytes >= madeBytesMax) next ??= position
-      return next === undefined
+  /** The messages of `stored` from a position on: as many as the limits allow, and at least one if there is one. */
+  async page(log: LogId, stored: readonly RecordBatch[], from: Position, limits: PageLimits): Promise<PlainPage> {
+    const page: Filling = {
+      batches: [],
+      next: undefined,
+      bytesLeft: Math.min(limits.bytesMax, READ_BYTES_MAX),
+      recordsLeft: limits.recordsMax,
     }
     for (const batch of stored) {
-      for (const messages of this.plain(log, batch, isWanted)) {
-        const part = this.#part(messages, ({ position }, bytes, count) => {
-          if (position < from) return 'skip'
-          if (bytes < left.bytesMax && count < left.recordsMax) return 'take'
-          next = position
-          return 'stop'
-        })
-        if (part === undefined) continue
-        batches.push(part)
-        left.bytesMax -= part.bytes.length
-        left.recordsMax -= part.recordCount
+      for (const record of recordsOf(batch)) {
+        for (let at = Math.max(from, record.position); at < record.position + record.count; ) {
+          if (page.bytesLeft <= 0 || page.recordsLeft <= 0) return { batches: page.batches, next: at }
+          const range = await this.#rangeAt(log, batch, record, at)
+          this.#fill(page, range, at)
+          if (page.next !== undefined) return page
+          at = range.to
+        }
       }
-      if (next !== undefined) break
     }
-    return { batches, next }
+    return page
   }
 
-  /** The messages of `stored` at these positions. */
-  pick(log: LogId, stored: RecordBatch, positions: ReadonlySet<Position>): RecordBatch[] {
-    const choose = ({ position }: RecordCursor): Choice => (positions.has(position) ? 'take' : 'skip')
-    return [...this.plain(log, stored)].flatMap((messages) => this.#part(messages, choose) ?? [])
+  /** The messages of `stored` at these positions, which ascend. */
+  async pick(log: LogId, stored: RecordBatch, positions: ReadonlySet<Position>): Promise<RecordBatch[]> {
+    const picked: RecordBatch[] = []
+    for (const record of recordsOf(stored)) {
+      let doneTo = record.position
+      for (const at of positions) {
+        if (at < doneTo || at >= record.position + record.count) continue
+        const range = await this.#rangeAt(log, stored, record, at)
+        const choose = ({ position }: RecordCursor): Choice => (position >= at && positions.has(position) ? 'take' : 'skip')
+        picked.push(...batchesFrom(range, at).flatMap((messages) => this.#part(messages, choose) ?? []))
+        doneTo = range.to
+      }
+    }
+    return picked
+  }
+
+  #fill(page: Filling, range: Unpacked, from: Position): void {
+    for (const messages of batchesFrom(range, from)) {
+      const part = this.#part(messages, ({ position }, bytes, count) => {
+        if (position < from) return 'skip'
+        if (bytes < page.bytesLeft && count < page.recordsLeft) return 'take'
+        page.next = position
+        return 'stop'
+      })
+      if (part !== undefined) {
+        page.batches.push(part)
+        page.bytesLeft -= part.bytes.length
+        page.recordsLeft -= part.recordCount
+      }
+      if (page.next !== undefined) return
+    }
   }
 
   /** The records that are chosen; undefined for none. `choose` is told how many bytes and records were taken before. */
@@ -94,6 +134,7 @@ export class Unpacker {
     while (cursor.next()) {
       const choice = choose(cursor, builder.size - BATCH_HEADER_BYTES, builder.recordCount)
       if (choice === 'stop') break
+      if (choice === 'take' && batch.recordCount === 1) return batch
       if (choice === 'take') builder.copy(batch, cursor, builder.topic(topicOf(batch, cursor)), batch.basePosition)
     }
     if (builder.recordCount === 0) return undefined
@@ -102,26 +143,47 @@ export class Unpacker {
     return part
   }
 
-  #messagesOf(log: LogId, batch: RecordBatch, record: RecordCursor): RecordBatch | undefined {
-    if (this.format === undefined) return undefined
-    const key = `${log} ${record.position} ${record.end - record.start}`
-    let messages = this.#kept.get(key)
-    if (!this.#kept.delete(key)) {
-      messages = this.format.unpack(log, this.#alone(batch, record))
-      this.#madeBytes += Math.max(sizeOf(messages), record.end - record.start)
-      this.#makeRoom(sizeOf(messages))
-    }
-    this.#kept.set(key, messages)
-    return messages
+  async #rangeAt(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Promise<Unpacked> {
+    const known = (): Unpacked | undefined => this.#known(log, batch, record, at)
+    const range =
+      known() ??
+      (await this.#unpacking.run(async () => {
+        await this.#share.enter()
+        return known() ?? (await this.#slicer.run(this.#unpack(log, batch, record, at)))
+      }))
+    await this.#share.enter()
+    return range
+  }
+
+  /** The range that includes `at`, if it needs no unpacking. */
+  #known(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Unpacked | undefined {
+    if (!(record.attributes & ATTRIBUTE.packed)) return { from: at, to: at + 1, batches: [this.#alone(batch, record)] }
+    const key = keyOf(log, record)
+    const ranges = this.#kept.get(key)
+    if (ranges === undefined) return undefined
+    this.#kept.delete(key)
+    this.#kept.set(key, ranges)
+    return ranges.find(({ from, to }) => from <= at && at < to)
+  }
+
+  *#unpack(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Sliced<Unpacked> {
+    if (this.format === undefined) return { from: at, to: record.position + record.count, batches: [] }
+    const range = yield* this.format.unpack(log, this.#alone(batch, record), at)
+    const key = keyOf(log, record)
+    this.#makeRoom(sizeOf(range))
+    this.#kept.set(key, [...(this.#kept.get(key) ?? []), range])
+    return range
   }
 
   /** What comes now is kept however large it is: else each read of a few of its messages would unpack it again. */
   #makeRoom(bytes: number): void {
     this.#keptBytes += bytes
-    for (const [key, oldest] of this.#kept) {
-      if (this.#keptBytes <= this.#keptBytesMax) return
+    for (const [key, ranges] of this.#kept) {
+      while (ranges.length > 0) {
+        if (this.#keptBytes <= this.#keptBytesMax) return
+        this.#keptBytes -= sizeOf(ranges.shift() as Unpacked)
+      }
       this.#kept.delete(key)
-      this.#keptBytes -= sizeOf(oldest)
     }
   }
 
@@ -137,6 +199,27 @@ export class Unpacker {
 
 type Choice = 'take' | 'skip' | 'stop'
 
-const always = (): boolean => true
-const sizeOf = (messages: RecordBatch | undefined): number => (messages?.bytes.length ?? 0) + KEPT_OVERHEAD_BYTES
+/** Yields one cursor, at each record in turn. */
+function* recordsOf(batch: RecordBatch): Generator<RecordCursor, void> {
+  const cursor = new RecordCursor()
+  cursor.reset(batch)
+  while (cursor.next()) yield cursor
+}
+
+function firstPositionOf(batch: RecordBatch): Position {
+  const cursor = new RecordCursor()
+  cursor.reset(batch)
+  cursor.next()
+  return cursor.position
+}
+
+/** Leaves out the batches before the one that holds `from`. */
+function batchesFrom({ batches }: Unpacked, from: Position): readonly RecordBatch[] {
+  const index = batches.findLastIndex((batch) => firstPositionOf(batch) <= from)
+  return batches.slice(Math.max(0, index))
+}
+
+/** Includes the length of the record, which compaction changes. */
+const keyOf = (log: LogId, { position, start, end }: RecordCursor): string => `${log} ${position} ${end - start}`
+const sizeOf = ({ batches }: Unpacked): number => batches.reduce((sum, { bytes }) => sum + bytes.length, KEPT_OVERHEAD_BYTES)
 const topicOf = (batch: RecordBatch, { topic }: RecordCursor): string => must(batch.topics[topic], 'a record has a topic of its batch')

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The first offset and the end offset of any partition, also of a view.
+
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import type { ViewScanner } from './view-scanner.ts'
 
 export interface Ends {
   readonly first: Position
@@ -21,12 +23,15 @@ export class PartitionEnds {
   readonly #store: Pick<EngineClient, 'extent'>
   readonly #partitions: Pick<PartitionClient, 'catchUp' | 'endOfMatching'>
   readonly #topics: Pick<KafkaTopics, 'logOf'>
+  readonly #views: ViewScanner
 
   constructor(
     store: Pick<EngineClient, 'extent'>,
     partitions: Pick<PartitionClient, 'catchUp' | 'endOfMatching'>,
     topics: Pick<KafkaTopics, 'logOf'>,
+    views: ViewScanner,
   ) {
+    this.#views = views
     this.#store = store
     this.#partitions = partitions
     this.#topics = topics
@@ -38,7 +43,13 @@ export class PartitionEnds {
     if (log === undefined || topic.filter === undefined) return this.ofLog(topic, index)
     const end = await this.#partitions.endOfMatching(log, topic.filter)
     const { first } = this.#store.extent(log)
-    return { first, end: Math.max(first, end ?? 0) }
+    return { first, end: await this.#views.reachableEnd(log, topic.filter, first, end ?? 0) }
+  }
+
+  /** Messages of a view in [from, end); for other topics, offsets. */
+  async count(topic: KafkaTopic, index: number, from: Position, end: Position): Promise<number> {
+    const log = this.#topics.logOf(topic, index)
+    return log === undefined || topic.filter === undefined ? end - from : await this.#views.count(log, topic.filter, from, end)
   }
 
   /** Without a wait. For a view this is the whole stripe, whose end may lie far behind its last message. */

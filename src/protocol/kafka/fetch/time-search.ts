@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the first message of a partition that is not older than a time, exact to the message.
+
 import { isPlatformError } from '#base/error'
 import type { LoopShare } from '#base/pace/loop-share'
+import type { Sliced, Slicer } from '#base/pace/slicer'
 import type { Compression } from '#base/port/compression'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import { BATCH_AT, readInt64 } from '../record/kafka-batch.ts'
-import { KafkaRecordCursor } from '../record/kafka-record-cursor.ts'
+import { openRecords } from '../record/kafka-record-cursor.ts'
 import type { ServedBatch } from '../record/view-batches.ts'
 import type { KafkaTopic } from '../topic/topic.ts'
 import type { PartitionReader } from './partition-reader.ts'
@@ -22,6 +24,7 @@ export interface SearchParts {
   readonly partitions: Pick<PartitionClient, 'packedAt' | 'endOfMatching'>
   readonly reader: PartitionReader
   readonly share: LoopShare
+  readonly slicer: Slicer
 }
 
 /** The first batch has the message nearly always, so a search begins with one and reads more only when it has to go on. */
@@ -36,7 +39,7 @@ export class TimeSearch {
   }
 
   async firstSince(topic: KafkaTopic, log: LogId, timeMs: number): Promise<TimedOffset | undefined> {
-    const { store, partitions, reader, share } = this.#parts
+    const { store, partitions, reader, share, slicer } = this.#parts
     const start = topic.filter === undefined ? await partitions.packedAt(log, timeMs) : await store.positionAt(log, timeMs)
     if (start === undefined) return undefined
     const { first, end } = store.extent(log)
@@ -44,7 +47,7 @@ export class TimeSearch {
       await share.enter()
       const { batches, next } = await reader.read(topic, log, from, bytesMax)
       for (const batch of batches) {
-        const found = newestOf(batch) < timeMs ? undefined : this.#firstIn(batch, { offset: from, timeMs })
+        const found = newestOf(batch) < timeMs ? undefined : await slicer.run(this.#firstIn(batch, { offset: from, timeMs }))
         if (found !== undefined) return found
       }
       from = next
@@ -64,10 +67,11 @@ export class TimeSearch {
   }
 
   /** Of a batch that can't be decoded, its beginning: a consumer that seeks must miss nothing. */
-  #firstIn(batch: ServedBatch, lowest: TimedOffset): TimedOffset | undefined {
+  *#firstIn(batch: ServedBatch, lowest: TimedOffset): Sliced<TimedOffset | undefined> {
     try {
-      const records = new KafkaRecordCursor(this.#parts.compression, batch.bytes)
+      const records = yield* openRecords(this.#parts.compression, batch.bytes)
       while (records.next()) {
+        if (records.endsSlice()) yield
         const offset = batch.baseOffset + records.offsetDelta
         if (offset >= lowest.offset && records.timeMs >= lowest.timeMs) return { offset, timeMs: records.timeMs }
       }

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a batch that a producer has sent may be stored, and what the log is told of it. Compressed records are looked at only where that can't be avoided (D-830).
+// Whether a batch that a producer has sent may be stored, and what the log is told of it. Compressed records are validated too (D-830).
+
 import { isPlatformError, messageOf } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Sliced } from '#base/pace/slicer'
 import type { Ports } from '#base/port/ports'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
@@ -18,7 +21,7 @@ import {
   seal,
   writeInt64,
 } from '../record/kafka-batch.ts'
-import { KafkaRecordCursor } from '../record/kafka-record-cursor.ts'
+import { openRecords } from '../record/kafka-record-cursor.ts'
 import type { ProduceRules } from '../topic/topic.ts'
 import { BatchRefusal, NO_TRANSACTIONS } from './batch-refusal.ts'
 import type { Numbering } from './sequence-guard.ts'
@@ -29,17 +32,21 @@ const MESSAGES_MAX = 1_000_000
 const ZSTD_VERSION_MIN = 7
 /** So many records of a batch are named as invalid: a small compressed batch must not cause a large response. */
 const CULPRITS_MAX = 100
+/** Above the default batch limit, so that uncompressed batches are checked synchronously. */
+const CHECK_SLICE_BYTES = 1280 * 1024
+const STRICT = Object.freeze({ isStrict: true })
 
 export type CheckPorts = Pick<Ports, 'clock' | 'compression'>
 
 /** Checks the batch, and makes its header what consumers will get, but for the base offset. `version`: of the request. */
-export function admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRules, version: number): PackedFields | BatchRefusal {
+export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRules, version: number): Sliced<PackedFields | BatchRefusal> {
   const refusal = checkFrame(batch, rules) ?? checkHeader(batch, version)
   if (refusal !== undefined) return refusal
   const statedMs = readInt64(batch, BATCH_AT.newestTime)
   // Some clients leave the newest time out, and rely on the broker to find it.
-  const isRead = codecOf(batch) === CODEC.none || rules.isCompacted || statedMs < readInt64(batch, BATCH_AT.baseTime)
-  const foundMs = isRead ? checkRecords(ports, batch, rules) : statedMs
+  const isRead =
+    rules.trustsCompressed !== true || codecOf(batch) === CODEC.none || rules.isCompacted || statedMs < readInt64(batch, BATCH_AT.baseTime)
+  const foundMs = isRead ? yield* checkRecords(ports, batch, rules) : statedMs
   if (foundMs instanceof BatchRefusal) return foundMs
   const newestMs = rules.hasAppendTime ? Math.floor(ports.clock.realtime()) : foundMs
   if (!Number.isSafeInteger(newestMs)) return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, 'a timestamp is beyond 2^53 ms')
@@ -100,22 +107,23 @@ function checkHeader(batch: Buffer, version: number): BatchRefusal | undefined {
 }
 
 /** Returns the newest time of a record. */
-function checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted }: ProduceRules): number | BatchRefusal {
+function* checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted }: ProduceRules): Sliced<number | BatchRefusal> {
   let newestMs = NONE
   let keyless: number[] | undefined
   try {
-    const records = new KafkaRecordCursor(compression, batch)
+    const records = yield* openRecords(compression, batch, STRICT)
     for (let index = 0; keyless?.length !== CULPRITS_MAX && records.next(); index++) {
       if (isCompacted && records.key.isNull) {
         keyless ??= []
         keyless.push(index)
       }
       newestMs = Math.max(newestMs, records.timeMs)
-      records.skipHeaders()
+      do if (records.endsSlice(CHECK_SLICE_BYTES)) yield
+      while (records.nextHeader())
     }
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    return invalid(messageOf(error))
+    return new BatchRefusal(error.code === ERROR_CODES.tooLarge ? KAFKA_ERROR.messageTooLarge : KAFKA_ERROR.invalidRecord, messageOf(error))
   }
   if (keyless === undefined) return newestMs
   return new BatchRefusal(KAFKA_ERROR.invalidRecord, 'a compacted topic takes no message without a key', keyless)

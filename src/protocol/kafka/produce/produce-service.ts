@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Produce: checks each batch and appends it, as it is, to the log of its partition. Whatever `acks` says, a batch is answered when it is committed.
 // The requests of a connection are appended in their order, also when an earlier one has to wait for its topic, its log or the end of an alarm.
+
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import { Slicer } from '#base/pace/slicer'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
@@ -36,6 +38,7 @@ import { SequenceGuard } from './sequence-guard.ts'
 
 type Request = RequestOf<typeof PRODUCE>
 type Response = ResponseOf<typeof PRODUCE>
+type Checked = PackedFields | BatchRefusal
 type Result = Response['topics'][number]['partitions'][number]
 
 export interface ProduceParts {
@@ -73,13 +76,14 @@ interface Connection {
 
 /** Kafka's timeout is for replicas only, so clients that want no replicas may name a very short one. Here the write to the disk is inside it. */
 const TIMEOUT_MS = { min: 5_000, max: 300_000 } as const
-/** A request may have thousands of batches, and some have to be decompressed: after this time the others wait for the next turn of the loop. */
+/** A request may have thousands of batches: after this time the others wait for the next turn of the loop. */
 const TURN_MS_MAX = 5
 const EMPTY = Buffer.alloc(0)
 
 export class ProduceService {
   readonly #parts: ProduceParts
   readonly #connections = new WeakMap<Caller, Connection>()
+  readonly #slicer: Slicer
   readonly #messages: Counter
   readonly #bytes: Counter
   readonly #refused: Counter
@@ -87,6 +91,7 @@ export class ProduceService {
   constructor(parts: ProduceParts) {
     const { metrics } = parts.ports
     this.#parts = parts
+    this.#slicer = new Slicer(parts.ports.clock)
     this.#messages = metrics.counter('robustmq_kafka_messages_received_total', 'Messages of Kafka producers that were stored.')
     this.#bytes = metrics.counter('robustmq_kafka_record_bytes_received_total', 'Bytes of the batches that Kafka producers have stored.')
     this.#refused = metrics.counter(
@@ -161,8 +166,10 @@ export class ProduceService {
         await new Promise<void>((resolve) => clock.after(0, resolve))
         beganMs = clock.monotonic()
       }
+      const checking = entry.refusal ?? this.#check(entry, call.version)
+      const checked = checking instanceof Promise ? await checking : checking
       const isInOrder = connection.guard.admits(entry.name, entry.index, numberingOf(entry.batch))
-      const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, call, settle) : OVERTAKING)
+      const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, checked, call.caller, settle) : OVERTAKING)
       if (refusal === undefined) continue
       this.#refuse(entry, refusal, call.caller)
       settle()
@@ -172,17 +179,22 @@ export class ProduceService {
     settle()
   }
 
-  /** Calls `done` when the entry has its result, unless it returns a refusal. */
-  #append(entry: Entry, { caller, version }: Call, done: () => void): BatchRefusal | undefined {
-    const { ports, store, topics, alarms } = this.#parts
-    const { index, batch } = entry
+  #check(entry: Entry, version: number): Checked | Promise<Checked> {
+    const { ports, alarms } = this.#parts
     const topic = this.#topicOf(entry)
     if (topic?.filter !== undefined) return VIEW
     if (alarms.isRaised) return NO_ROOM
+    return topic === undefined ? NO_LOG : this.#slicer.run(admitBatch(ports, entry.batch, topic.rules, version))
+  }
+
+  /** Calls `done` when the entry has its result, unless it returns a refusal. */
+  #append(entry: Entry, fields: Checked, caller: Caller, done: () => void): BatchRefusal | undefined {
+    if (fields instanceof BatchRefusal) return fields
+    const { store, topics } = this.#parts
+    const { index, batch } = entry
+    const topic = this.#topicOf(entry)
     const log = topic && topics.logOf(topic, index)
     if (topic === undefined || log === undefined) return NO_LOG
-    const fields = admitBatch(ports, batch, topic.rules, version)
-    if (fields instanceof BatchRefusal) return fields
     const packed = packedBatch(topic.name, fields, batch, { from: BATCH_AT.attributes, crc: batch.readUInt32BE(BATCH_AT.crc) })
     entry.batch = packed.bytes.subarray(packed.recordsEnd - batch.length, packed.recordsEnd)
     store.append(log, packed, (outcome) => {

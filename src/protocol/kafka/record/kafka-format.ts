@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka batches as the messages that MQTT subscribers and connectors get: the value is the payload, at QoS 1 and never retained.
+
 import { must } from '#base/assert'
 import { isPlatformError, messageOf } from '#base/error'
+import type { Sliced } from '#base/pace/slicer'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import type { EngineClient, LogId } from '#contract/client/engine-client'
-import type { KeepsMessage, PackedFormat, Remainder } from '#contract/client/partition-client'
+import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
+import type { KeepsMessage, PackedFormat, Remainder, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { KafkaRecordCursor } from './kafka-record-cursor.ts'
-import { type PropertyCodec, propertiesOf } from './property-mapping.ts'
+import { openRecords } from './kafka-record-cursor.ts'
+import { isUtf8, type PropertyCodec, propertiesOf } from './property-mapping.ts'
 import { thinBatch } from './thin-batch.ts'
 
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
@@ -17,13 +19,17 @@ export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metr
 const QOS_1_WITH_HEADERS = 1 | ATTRIBUTE.headers
 /** Every reader meets a batch that can't be read, and a producer that has sent one will send more. */
 const WARNING_INTERVAL_MS = 60_000
+/** One call unpacks about this much. A larger batch is decompressed again for each range, which trades CPU time for bounded memory. */
+const RANGE_BYTES = 4 * 1024 * 1024
+/** Size of each batch of messages, and so of the work between two pauses. */
+const PART_BYTES = 32 * 1024
+/** What unpacking adds to a record, roughly. */
+const MESSAGE_OVERHEAD_BYTES = 64
 
 export class KafkaFormat implements PackedFormat {
   readonly #ports: FormatPorts
   readonly #logs: Pick<EngineClient, 'describe'>
   readonly #properties: PropertyCodec
-  readonly #builder = new RecordBatchBuilder()
-  readonly #cursor = new RecordCursor()
   readonly #unreadable: Counter
   #warnAgainMs = Number.NEGATIVE_INFINITY
 
@@ -37,41 +43,51 @@ export class KafkaFormat implements PackedFormat {
     )
   }
 
-  unpack(log: LogId, batch: RecordBatch): RecordBatch | undefined {
-    const builder = this.#builder
-    const cursor = this.#cursor
+  *unpack(log: LogId, batch: RecordBatch, position: Position): Sliced<Unpacked> {
+    const packed = new RecordCursor()
+    packed.reset(batch)
+    packed.next()
+    const topic = must(batch.topics[packed.topic], 'a record has a topic of its batch')
     const partition = String(this.#logs.describe(log)?.partition?.index ?? 0)
-    cursor.reset(batch)
-    while (cursor.next()) this.#unpackRecord(batch, must(batch.topics[cursor.topic], 'a record has a topic of its batch'), partition)
-    if (builder.recordCount === 0) return undefined
-    const plain = builder.build()
-    plain.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
-    return plain
-  }
-
-  thin(payload: Buffer, keeps: KeepsMessage): Remainder {
-    return thinBatch(this.#ports.compression, payload, keeps)
-  }
-
-  /** Adds the messages of the current record to the builder, up to the first one that is malformed. */
-  #unpackRecord(batch: RecordBatch, topic: string, partition: string): void {
-    const builder = this.#builder
-    const { position, payloadStart, end } = this.#cursor
-    const { basePosition } = batch
+    const range = { from: packed.position, to: packed.position + packed.count, batches: [] as RecordBatch[] }
+    const builder = new RecordBatchBuilder(256)
+    const flush = (): void => {
+      const part = builder.build()
+      part.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
+      range.batches.push(part)
+    }
     try {
-      const records = new KafkaRecordCursor(this.#ports.compression, batch.bytes.subarray(payloadStart, end))
+      const records = yield* openRecords(this.#ports.compression, batch.bytes.subarray(packed.payloadStart, packed.end))
       const { bytes, value } = records
-      while (records.next()) {
-        const offset = position + records.offsetDelta
-        const headers = this.#properties.encode(propertiesOf(records, { partition, offset }))
-        const delta = offset - basePosition
+      if (bytes.length + packed.count * MESSAGE_OVERHEAD_BYTES > RANGE_BYTES) range.from = position
+      for (let rangeBytes = 0; records.next(); ) {
+        if (records.endsSlice(PART_BYTES)) yield
+        const offset = packed.position + records.offsetDelta
+        if (offset < range.from) continue
+        if (rangeBytes >= RANGE_BYTES && offset > position) {
+          range.to = offset
+          break
+        }
+        const properties = propertiesOf(records, { partition, offset })
+        const headers = this.#properties.encode(properties.isText ? { ...properties, isText: yield* isUtf8(bytes, value) } : properties)
+        const delta = offset - batch.basePosition
         builder.append(builder.topic(topic), QOS_1_WITH_HEADERS, PUBLISHER_NONE, 0, -1, headers, bytes, value.start, value.end, delta)
+        if (builder.size < PART_BYTES) continue
+        rangeBytes += builder.size
+        yield
+        flush()
       }
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#unreadable.add(1)
-      this.#warn(messageOf(error), { topic, partition, offset: position })
+      this.#warn(messageOf(error), { topic, partition, offset: packed.position })
     }
+    if (builder.recordCount > 0) flush()
+    return range
+  }
+
+  thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
+    return thinBatch(this.#ports.compression, payload, keeps)
   }
 
   #warn(why: string, place: Readonly<Record<string, string | number>>): void {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Steps over the records of a Kafka batch, and over the headers of each, without allocating. `kafka-batch` has the grammar.
+import { SLICE_BYTES } from '#base/compression/output'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Sliced } from '#base/pace/slicer'
 import type { Compression } from '#base/port/compression'
-import { decompress } from './compression/decompress.ts'
+import { type DecompressOptions, decompress } from './compression/decompress.ts'
 import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, readInt64 } from './kafka-batch.ts'
 
 const VARINT_BYTES_MAX = 10
@@ -16,7 +18,12 @@ export class Span {
   isNull = true
 }
 
-/** The constructor and all methods throw invalid for records that are malformed; the constructor also tooLarge. */
+/** `batch` has a whole header. Throws invalid and tooLarge. */
+export function* openRecords(compression: Compression, batch: Buffer, options?: DecompressOptions): Sliced<KafkaRecordCursor> {
+  return new KafkaRecordCursor(batch, yield* decompress(compression, codecOf(batch), batch.subarray(KAFKA_HEADER_BYTES), options))
+}
+
+/** All methods throw invalid for malformed records. */
 export class KafkaRecordCursor {
   /** The records, decompressed. */
   readonly bytes: Buffer
@@ -27,6 +34,7 @@ export class KafkaRecordCursor {
   #recordsLeft: number
   #headersLeft = 0
   #at = 0
+  #sliceStart = 0
   /** Where the current record begins, with its length, and ends. */
   start = 0
   end = 0
@@ -39,9 +47,8 @@ export class KafkaRecordCursor {
   readonly headerName = new Span()
   readonly headerValue = new Span()
 
-  /** `batch` has a whole header. */
-  constructor(compression: Compression, batch: Buffer) {
-    this.bytes = decompress(compression, codecOf(batch), batch.subarray(KAFKA_HEADER_BYTES))
+  constructor(batch: Buffer, records: Buffer) {
+    this.bytes = records
     this.#baseMs = readInt64(batch, BATCH_AT.baseTime)
     this.#appendTimeMs = attributesOf(batch) & BATCH_ATTRIBUTE.appendTime ? readInt64(batch, BATCH_AT.newestTime) : undefined
     this.#lastOffsetDelta = batch.readInt32BE(BATCH_AT.lastOffsetDelta)
@@ -86,9 +93,11 @@ export class KafkaRecordCursor {
     return true
   }
 
-  /** Checks the headers of the current record that were not looked at. */
-  skipHeaders(): void {
-    while (this.nextHeader());
+  /** True once for every `sliceBytes` that the cursor has passed: the caller then yields. */
+  endsSlice(sliceBytes = SLICE_BYTES): boolean {
+    if (this.#at - this.#sliceStart < sliceBytes) return false
+    this.#sliceStart = this.#at
+    return true
   }
 
   #span(span: Span): void {

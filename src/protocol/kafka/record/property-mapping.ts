@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What MQTT passes on with a message as the headers of a Kafka record, and back (D-834).
+
+import { SLICE_BYTES } from '#base/compression/output'
+import type { Sliced } from '#base/pace/slicer'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
 import type { Header } from './kafka-batch-writer.ts'
@@ -13,6 +16,7 @@ export interface PropertyCodec {
 
 /** Further headers of a record do not reach MQTT. */
 const HEADERS_MAX = 1000
+const HEADERS_BYTES_MAX = 2 * 1024 * 1024
 
 /** Those that the node adds come last: clients that ask for one header by its name get the last, so a user property can't pass for them. */
 export function headersOf(properties: MessageProperties, qos: number, isRetained: boolean): readonly Header[] {
@@ -26,13 +30,13 @@ export function headersOf(properties: MessageProperties, qos: number, isRetained
   return headers
 }
 
-/** Of the current record of `cursor`, whose headers are read. What MQTT can't carry is left out. Throws invalid. */
+/** Of the current record of `cursor`, whose headers are read. What MQTT can't carry is left out. The caller verifies `isText` with `isUtf8`. Throws invalid. */
 export function propertiesOf(cursor: KafkaRecordCursor, place: { readonly partition: string; readonly offset: number }): MessageProperties {
   const { bytes, key, value, headerName, headerValue } = cursor
   const userProperties: (readonly [string, string])[] = []
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
   let wantsText = false
-  for (let left = HEADERS_MAX; left > 0 && cursor.nextHeader(); left--) {
+  for (let left = HEADERS_MAX; left > 0 && cursor.nextHeader() && headerName.start - value.end < HEADERS_BYTES_MAX; left--) {
     const name = propertyText(bytes, headerName.start, headerName.end)
     if (name === PROPERTY_HEADER.correlationData) {
       if (sizeOf(headerValue) <= PROPERTY_BYTES_MAX) found.correlationData = bytes.subarray(headerValue.start, headerValue.end)
@@ -45,7 +49,7 @@ export function propertiesOf(cursor: KafkaRecordCursor, place: { readonly partit
     else if (name === PROPERTY_HEADER.payloadFormat) wantsText = text === '1'
     else userProperties.push([name, text])
   }
-  if (wantsText) found.isText = utf8Text(bytes, value.start, value.end) !== undefined
+  if (wantsText) found.isText = true
   if (!key.isNull) {
     const text = propertyText(bytes, key.start, key.end)
     if (text !== undefined) userProperties.push(['kafka.key', text])
@@ -54,6 +58,18 @@ export function propertiesOf(cursor: KafkaRecordCursor, place: { readonly partit
   }
   userProperties.push(['kafka.partition', place.partition], ['kafka.offset', String(place.offset)])
   return found
+}
+
+export function* isUtf8(bytes: Buffer, { start, end }: Span): Sliced<boolean> {
+  for (let at = start; at < end; ) {
+    let to = Math.min(at + SLICE_BYTES, end)
+    // A character has up to three continuation bytes.
+    for (let left = 3; left > 0 && to < end && (bytes.readUInt8(to) & 0xc0) === 0x80; left--) to++
+    if (utf8Text(bytes, at, to) === undefined) return false
+    if (to < end) yield
+    at = to
+  }
+  return true
 }
 
 const sizeOf = ({ start, end }: Span): number => end - start

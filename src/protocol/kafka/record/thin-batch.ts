@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // A Kafka batch with only some of its records, for compaction. Records are copied as they are, and the header keeps base time, last offset delta and producer: so each record keeps
 // its offset and time, and a consumer goes on behind the batch although its last records are gone (D-808).
+
+import { SLICE_BYTES } from '#base/compression/output'
 import { isPlatformError } from '#base/error'
+import { awaited, type Sliced } from '#base/pace/slicer'
 import type { Compression } from '#base/port/compression'
 import type { KeepsMessage, Remainder } from '#contract/client/partition-client'
 import { CODEC } from './compression/decompress.ts'
 import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, NONE, seal, writeInt64 } from './kafka-batch.ts'
-import { KafkaRecordCursor } from './kafka-record-cursor.ts'
+import { openRecords } from './kafka-record-cursor.ts'
 
 /** The records that stay. */
 interface Kept {
@@ -18,12 +21,12 @@ interface Kept {
   newestMs: number
 }
 
-export function thinBatch(compression: Compression, batch: Buffer, keeps: KeepsMessage): Remainder {
-  const kept = keptOf(compression, batch, keeps)
+export function* thinBatch(compression: Compression, batch: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
+  const kept = yield* keptOf(compression, batch, keeps)
   if (kept === undefined || kept.count === batch.readInt32BE(BATCH_AT.count)) return 'all'
   if (kept.count === 0) return 'none'
-  const plain = joined(kept)
-  const zipped = codecOf(batch) === CODEC.none ? undefined : compression.gzip(plain)
+  const plain = yield* joined(kept)
+  const zipped = codecOf(batch) === CODEC.none ? undefined : yield* gzip(compression, plain)
   const isZipped = zipped !== undefined && zipped.length < plain.length
   const payload = Buffer.concat([batch.subarray(0, KAFKA_HEADER_BYTES), isZipped ? zipped : plain])
   payload.writeInt32BE(payload.length - BATCH_AT.leaderEpoch, BATCH_AT.length)
@@ -35,13 +38,14 @@ export function thinBatch(compression: Compression, batch: Buffer, keeps: KeepsM
 }
 
 /** Undefined for a batch that can't be read. */
-function keptOf(compression: Compression, batch: Buffer, keeps: KeepsMessage): Kept | undefined {
+function* keptOf(compression: Compression, batch: Buffer, keeps: KeepsMessage): Sliced<Kept | undefined> {
   try {
-    const records = new KafkaRecordCursor(compression, batch)
+    const records = yield* openRecords(compression, batch)
     const kept: Kept = { bytes: records.bytes, bounds: [], count: 0, newestMs: NONE }
     const { bounds } = kept
     const key = { bytes: records.bytes, start: 0, end: 0 }
     while (records.next()) {
+      if (records.endsSlice()) yield
       key.start = records.key.start
       key.end = records.key.end
       if (!keeps(records.offsetDelta, records.key.isNull ? undefined : key, records.value.isNull)) continue
@@ -57,8 +61,18 @@ function keptOf(compression: Compression, batch: Buffer, keeps: KeepsMessage): K
   }
 }
 
-function joined({ bytes, bounds }: Kept): Buffer {
-  const stretches: Buffer[] = []
-  for (let at = 0; at < bounds.length; at += 2) stretches.push(bytes.subarray(bounds[at], bounds[at + 1]))
-  return Buffer.concat(stretches)
+function* joined({ bytes, bounds }: Kept): Sliced<Buffer> {
+  const plain = Buffer.allocUnsafe(bytes.length)
+  let size = 0
+  for (let at = 0, pauseAt = SLICE_BYTES; at < bounds.length; at += 2) {
+    size += bytes.copy(plain, size, bounds[at], bounds[at + 1])
+    if (size < pauseAt) continue
+    pauseAt = size + SLICE_BYTES
+    yield
+  }
+  return plain.subarray(0, size)
+}
+
+function* gzip(compression: Compression, plain: Buffer): Sliced<Buffer> {
+  return plain.length <= SLICE_BYTES ? compression.gzip(plain) : yield* awaited(() => compression.gzipAsync(plain))
 }

@@ -5,6 +5,8 @@ import type { LogId } from '#contract/client/engine-client'
 /** Of a topic's settings, those that a produced batch has to obey. */
 export interface ProduceRules {
   readonly batchBytesMax: number
+  /** Compressed records are not validated. */
+  readonly trustsCompressed?: boolean
   /** Every message has a key. */
   readonly isCompacted: boolean
   /** Messages get the time at which they are stored, in place of the one that their producer gave. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One log without the service around it, on the fakes of an engine.
+
 import type { StorageType } from '#contract/client/engine-client'
 import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
 import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
@@ -8,6 +9,7 @@ import { ReferenceBuilder } from '../../../../src/engine/log/store/reference-bui
 import { Stripe } from '../../../../src/engine/log/stripe.ts'
 import type { CommitListener, StripeShare } from '../../../../src/engine/log/stripe-machine.ts'
 import { TailBudget } from '../../../../src/engine/log/tail.ts'
+import { HandClock } from '../../hand-clock.ts'
 import { FakeMeta, ManualClock } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
 import { JsonFormat } from '../packed-samples.ts'
@@ -48,7 +50,7 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     ((reason: Error): never => {
       throw reason
     })
-  const unpacker = new Unpacker()
+  const unpacker = new Unpacker(new HandClock())
   unpacker.format = new JsonFormat()
   return new Stripe(0, storage, {
     ports: {

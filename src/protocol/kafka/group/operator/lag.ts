@@ -4,16 +4,13 @@ import type { Ends, PartitionEnds } from '../../fetch/partition-ends.ts'
 import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
 import type { HeldGroup } from '../held-group.ts'
 
-/** Messages that retention has removed are no lag: nobody will read them. */
-export const lagOf = (offset: number, { first, end }: Ends): number => Math.max(0, end - Math.max(first, offset))
-
 /** One look at the partitions for many groups: each topic is asked once. The methods reject as reads of the engine do. */
 export class LagSurvey {
   readonly #topics: KafkaTopics
-  readonly #ends: Pick<PartitionEnds, 'of'>
+  readonly #ends: Pick<PartitionEnds, 'of' | 'count'>
   readonly #known = new Map<KafkaTopic, Promise<readonly Ends[]>>()
 
-  constructor(topics: KafkaTopics, ends: Pick<PartitionEnds, 'of'>) {
+  constructor(topics: KafkaTopics, ends: Pick<PartitionEnds, 'of' | 'count'>) {
     this.#topics = topics
     this.#ends = ends
   }
@@ -26,15 +23,21 @@ export class LagSurvey {
     return ends
   }
 
+  /** Messages that retention has removed are no lag: nobody will read them. */
+  async lagOf(topic: KafkaTopic, index: number, offset: number): Promise<number> {
+    const { first = 0, end = 0 } = (await this.endsOf(topic))[index] ?? {}
+    const from = Math.max(first, offset)
+    return from < end ? await this.#ends.count(topic, index, from, end) : 0
+  }
+
   /** By the name of each topic for which the group has offsets. */
   async lagByTopic({ offsets }: HeldGroup): Promise<ReadonlyMap<string, number>> {
     const lags = new Map<string, number>()
     for (const [id, partitions] of offsets.topics) {
       const topic = this.#topics.byId(id)
       if (topic === undefined) continue
-      const ends = await this.endsOf(topic)
       let lag = 0
-      for (const [index, { offset }] of partitions) lag += lagOf(offset, ends[index] ?? { first: 0, end: 0 })
+      for (const [index, { offset }] of partitions) lag += await this.lagOf(topic, index, offset)
       lags.set(topic.name, lag)
     }
     return lags

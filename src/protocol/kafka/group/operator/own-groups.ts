@@ -13,10 +13,10 @@ import type { GroupDescription, GroupMember, GroupOffset, GroupPage, GroupSummar
 import type { HeldGroup } from '../held-group.ts'
 import { assignorOf, memberViews } from '../member-views.ts'
 import type { GroupSide } from '../service/group-side.ts'
-import { LagSurvey, lagOf } from './lag.ts'
+import { LagSurvey } from './lag.ts'
 
 export interface PartitionLooks {
-  readonly ends: Pick<PartitionEnds, 'of' | 'catchUp'>
+  readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp'>
   readonly search: Pick<TimeSearch, 'firstSince'>
 }
 
@@ -140,7 +140,7 @@ export class OwnGroups {
       for (const [partition, ends] of (await survey.endsOf(topic)).entries()) {
         const { offset, committedAtMs } = offsets.get(topic.id, partition) ?? {}
         const memberId = owners.get(topic.name)?.get(partition)
-        const lag = offset === undefined ? undefined : lagOf(offset, ends)
+        const lag = offset === undefined ? undefined : await survey.lagOf(topic, partition, offset)
         if (offset !== undefined || memberId !== undefined)
           rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, memberId })
       }

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decompresses Zstandard frames (RFC 8878) without dictionaries. Their checksums are passed over: the CRC of the Kafka batch covers the same bytes.
+// Decompresses Zstandard frames (RFC 8878) without dictionaries.
 // All output stays in memory, so the size of the window does not matter. Why this is no package: D-833.
 //
 //   frame := magic u32 | descriptor u8 | [window u8] | [dictionary] | [content size] | block+ | [checksum u32]
 //   block := u24 (is last: 1 bit, kind: 2 bits, size) | bytes as they are, or one byte to repeat, or literals and sequences
+
 import { type Output, requireBytes, undecodable } from '#base/compression/output'
+import type { Sliced } from '#base/pace/slicer'
+import { xxh64Low } from './xxhash.ts'
 import { BackwardBits } from './zstd-bits.ts'
 import { type FseLimits, FseTable, readFseTable, tableOfOne } from './zstd-fse.ts'
 import { BLOCK_BYTES_MAX, type HuffmanTable, readLiterals } from './zstd-literals.ts'
@@ -16,6 +19,8 @@ const BLOCK = { raw: 0, repeated: 1, compressed: 2 } as const
 const MODE = { predefined: 0, oneSymbol: 1, described: 2, asBefore: 3 } as const
 /** Each may describe four tables in a few bytes. Encoders fill blocks of 128 KiB, or flush one for each of some hundred records. */
 const COMPRESSED_BLOCKS_MAX = 8192
+/** 128 MiB: the reference library refuses larger windows by default. */
+const WINDOW_DESCRIPTOR_MAX = 17 << 3
 
 /** One of the three values of a sequence: its symbol stands for a base and a number of bits that add to it. */
 interface Alphabet extends FseLimits {
@@ -70,8 +75,8 @@ const OFFSETS = alphabet(
 )
 
 /** Throws invalid and tooLarge. */
-export function decodeZstd(input: Buffer, output: Output): void {
-  new ZstdDecoder(input, output).decode()
+export function decodeZstd(input: Buffer, output: Output): Sliced<void> {
+  return new ZstdDecoder(input, output).decode()
 }
 
 class ZstdDecoder {
@@ -89,26 +94,42 @@ class ZstdDecoder {
     this.#output = output
   }
 
-  decode(): void {
+  *decode(): Sliced<void> {
+    const output = this.#output
     do {
+      output.beginBlock(true)
+      if (output.isPauseDue) yield output.pause()
       const magic = this.#number(4)
-      if (magic === MAGIC) this.#frame()
+      if (magic === MAGIC) yield* this.#frame()
       else if (magic - (magic % 16) === SKIPPABLE_MAGIC) this.#take(this.#number(4))
       else throw undecodable('no Zstandard frame begins here')
     } while (this.#at < this.#input.length)
   }
 
-  #frame(): void {
-    const descriptor = this.#number(1)
+  /** Returns the content size, if the frame declares one. */
+  #frameHeader(descriptor: number): number | undefined {
     const isOneSegment = (descriptor & 0x20) !== 0
-    if (!isOneSegment) this.#take(1)
+    const window = isOneSegment ? 0 : this.#number(1)
+    if (this.#output.isStrict && (descriptor & 0x08 || window > WINDOW_DESCRIPTOR_MAX))
+      throw undecodable('a Zstandard frame sets a reserved bit or needs a window above 128 MiB')
     const dictionaryBytes = (1 << (descriptor & 3)) >>> 1
     if (dictionaryBytes > 0 && this.#number(dictionaryBytes) !== 0) throw undecodable('a Zstandard frame needs a dictionary')
-    this.#take(descriptor >>> 6 === 0 ? Number(isOneSegment) : 1 << (descriptor >>> 6))
+    const sizeBytes = descriptor >>> 6 === 0 ? Number(isOneSegment) : 1 << (descriptor >>> 6)
+    if (sizeBytes === 8) return this.#number(4) + this.#number(4) * 2 ** 32
+    return sizeBytes === 0 ? undefined : this.#number(sizeBytes) + (sizeBytes === 2 ? 256 : 0)
+  }
+
+  *#frame(): Sliced<void> {
+    const output = this.#output
+    const contentStart = output.size
+    const descriptor = this.#number(1)
+    const declaredSize = this.#frameHeader(descriptor)
     this.#code = undefined
     this.#tables.clear()
     this.#recent = [1, 4, 8]
     for (let isLast = false; !isLast; ) {
+      output.beginBlock(false)
+      if (output.isPauseDue) yield output.pause()
       const header = this.#number(3)
       const kind = (header >>> 1) & 3
       const size = header >>> 3
@@ -119,7 +140,11 @@ class ZstdDecoder {
       else if (kind === BLOCK.compressed) this.#compressedBlock(this.#at + size)
       else throw undecodable('a Zstandard block is of an unknown kind')
     }
-    if (descriptor & 0x04) this.#take(4)
+    const checksum = descriptor & 0x04 ? this.#number(4) : undefined
+    if (!output.isStrict) return
+    const content = output.finish().subarray(contentStart)
+    if (content.length !== (declaredSize ?? content.length)) throw undecodable('a Zstandard frame does not have its declared size')
+    if (checksum !== undefined && checksum !== (yield* xxh64Low(content))) throw undecodable('a Zstandard checksum does not match')
   }
 
   #compressedBlock(end: number): void {
@@ -146,10 +171,13 @@ class ZstdDecoder {
     let offsetState = stream.read(offsetTable.accuracy)
     let matchState = stream.read(matchTable.accuracy)
     let used = 0
+    let blockBytes = literals.length
     for (let left = count; left > 0; left--) {
       const offset = readValue(OFFSETS, offsetTable.symbolOf(offsetState), stream)
       const matchLength = readValue(MATCH_LENGTHS, matchTable.symbolOf(matchState), stream)
       const literalLength = readValue(LITERAL_LENGTHS, literalTable.symbolOf(literalState), stream)
+      blockBytes += matchLength
+      if (blockBytes > BLOCK_BYTES_MAX) throw undecodable('a Zstandard block is too large')
       requireBytes(used, literalLength, literals.length)
       this.#output.literal(literals, used, literalLength)
       used += literalLength

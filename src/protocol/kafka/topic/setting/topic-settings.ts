@@ -150,6 +150,7 @@ export function changeSettings(own: OwnSettings, changes: readonly SettingChange
 
 export function produceRulesOf(own: OwnSettings, config: Config): ProduceRules {
   return {
+    ...(!config.kafka.validateCompressed && { trustsCompressed: true }),
     batchBytesMax: Number(inForce(own, 'max.message.bytes', config)),
     isCompacted: hasPolicy(own, 'compact', config),
     hasAppendTime: inForce(own, 'message.timestamp.type', config) === 'LogAppendTime',

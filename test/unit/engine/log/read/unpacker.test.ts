@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogId } from '#contract/client/engine-client'
 import { Unpacker } from '../../../../../src/engine/log/read/unpacker.ts'
+import { HandClock } from '../../../hand-clock.ts'
 import { EngineNode, NotingSink, recordsOf, STORED_LOGS } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
 
@@ -77,7 +79,7 @@ for (const { storage, log } of STORED_LOGS)
     test(`${storage}, ${place}: one read does not unpack all that it has room for`, async () => {
       const { node, format } = await filled(6, 100, 'x'.repeat(2000))
       const page = await node.engine.read({ log, from: 0, filters: ['t'], bytesMax: 1 << 24 })
-      assert.deepEqual([format.unpacked, page.next, page.atEnd], [3, 300, false])
+      assert.deepEqual([format.unpacked, page.next, page.atEnd], [3, recordsOf(page.batches).length, false])
     })
   }
 
@@ -101,10 +103,19 @@ test('an engine without a format passes over packed records', async () => {
 })
 
 test('unpacked records are kept within a bound, the last one whatever its size', () => {
-  const unpacker = new Unpacker(1)
+  const unpacker = new Unpacker(new HandClock(), 1)
   const format = new JsonFormat()
   unpacker.format = format
   const batch = packedBatch('t', ['a=1'])
-  for (const log of [1, 1, 2, 2, 1]) assert.equal([...unpacker.plain(log, batch)].length, 1)
+  for (const log of [1, 1, 2, 2, 1])
+    assert.equal(
+      unpacker.feed(
+        log,
+        batch,
+        () => true,
+        () => {},
+      ),
+      undefined,
+    )
   assert.equal(format.unpacked, 3)
 })

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -14,6 +15,7 @@ import { LossNotice } from '../../../../../src/protocol/kafka/fetch/loss-notice.
 import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition-ends.ts'
 import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
+import { ViewScanner } from '../../../../../src/protocol/kafka/fetch/view-scanner.ts'
 import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'
@@ -34,7 +36,12 @@ function rig(filter?: string) {
   const brokers = { live: [1, 2], changed: (): void => {}, follow: (changed: () => void) => void Object.assign(brokers, { changed }) }
   const service = new FetchService({
     ...{ clock, metrics, memory: {}, topics, waiters },
-    ends: new PartitionEnds(logs, { catchUp: () => node.catchUp(), endOfMatching: async (log) => logs.extent(log).end }, topics),
+    ends: new PartitionEnds(
+      logs,
+      { catchUp: () => node.catchUp(), endOfMatching: async (log) => logs.extent(log).end },
+      topics,
+      new ViewScanner(clock, logs),
+    ),
     reader: new PartitionReader(clock, logs, new ViewBatches(PROPERTIES)),
     share: new LoopShare(clock),
     losses: new LossNotice(clock, brokers, waiters),
@@ -276,7 +283,7 @@ test('a run of expired messages that one fetch cannot pass in its time is passed
   logs.onRead = () => clock.pass(WAIT_MS / 4)
   const answers = [await begin([0])(), await begin([0])(), await begin([0])()]
   assert.deepEqual(answers.map(offsetsOf), [[[]], [[]], [[9]]])
-  assert.deepEqual([answers[0]?.[0]?.highWatermark, logs.reads.length], [10, 10])
+  assert.deepEqual([answers[0]?.[0]?.highWatermark, logs.reads.length], [10, 11], 'one read for each message, and one for the end')
 })
 
 test('the consumer of a view goes on when retention has passed its offset', async () => {

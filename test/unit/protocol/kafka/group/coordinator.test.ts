@@ -379,7 +379,11 @@ describe('requests about groups', () => {
 })
 
 describe('an operator', () => {
-  const ends = { of: async () => ({ first: 10, end: 100 }), catchUp: async () => {} }
+  const ends = {
+    of: async () => ({ first: 10, end: 100 }),
+    count: async (_topic: unknown, _index: number, from: number, end: number) => end - from,
+    catchUp: async () => {},
+  }
 
   it('sees who reads what and how far behind, and resets the offsets once the members have left', async () => {
     const world = await GroupWorld.create()

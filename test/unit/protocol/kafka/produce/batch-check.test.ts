@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { LARGE, runSync } from '#base/pace/slicer'
 import { NodeCompression } from '#runtime'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { admitBatch } from '../../../../../src/protocol/kafka/produce/batch-check.ts'
@@ -10,6 +12,7 @@ import { CODEC } from '../../../../../src/protocol/kafka/record/compression/deco
 import { BATCH_AT, checksumOf, KAFKA_HEADER_BYTES, readInt64, writeInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import type { ProduceRules } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import { HandClock } from '../../../hand-clock.ts'
+import { emptyHeaders } from '../record/dense-batches.ts'
 import { RULES } from '../record/fake-logs.ts'
 import { changed, compressed, messagesIn, SENT_MS, sentBatch } from '../record/sent-batch.ts'
 
@@ -21,7 +24,8 @@ const GOOD = sentBatch(
   ],
   { producer: 0, epoch: 2, sequence: 7 },
 )
-const admit = (batch: Buffer, rules: Partial<ProduceRules> = {}, version = 11) => admitBatch(PORTS, batch, { ...RULES, ...rules }, version)
+const admit = (batch: Buffer, rules: Partial<ProduceRules> = {}, version = 11) =>
+  runSync(admitBatch(PORTS, batch, { ...RULES, ...rules }, version))
 const withAttributes = (attributes: number): Buffer => changed(GOOD, (batch) => batch.writeUInt16BE(attributes, BATCH_AT.attributes))
 
 function errorOf(...given: Parameters<typeof admit>): number {
@@ -60,6 +64,13 @@ test('a batch that may not be stored is refused with the code that Kafka has for
     ['a huge time', invalidTimestamp, changed(GOOD, (batch) => batch.writeInt32BE(0x7fff_ffff, BATCH_AT.baseTime))],
     ['a record that is cut', invalidRecord, changed(GOOD.subarray(0, -1), () => {})],
     ['bytes behind the records', invalidRecord, changed(Buffer.concat([GOOD, Buffer.of(0)]), () => {})],
+    ['corrupt gzip', invalidRecord, compressed(GOOD, CODEC.gzip, (records) => gzipSync(records).fill(0, 0, 1))],
+    [
+      'more compressed records than counted',
+      invalidRecord,
+      compressed(GOOD, CODEC.gzip, (records) => gzipSync(Buffer.concat([records, records]))),
+    ],
+    ['corrupt, with validation off', KAFKA_ERROR.none, withAttributes(CODEC.lz4), { trustsCompressed: true }],
     ['no key in a compacted topic', invalidRecord, compressed(GOOD, CODEC.gzip, gzipSync), { isCompacted: true }],
   ]
   for (const [name, expected, ...given] of cases) assert.equal(errorOf(...given), expected, name)
@@ -101,4 +112,17 @@ test('in a topic with LogAppendTime all messages get the time of the node', () =
     [5000, 5000],
   )
   assert.equal(batch.readUInt32BE(BATCH_AT.crc), checksumOf(batch))
+})
+
+test('a batch that expands to 8 MiB is validated in slices as large work, and one above 64 MiB is refused', () => {
+  const batch = emptyHeaders(sentBatch(['']), 64)
+  const pauses = [...admitBatch(PORTS, batch, RULES, 11)]
+  assert.ok(pauses.indexOf(LARGE) <= 20 && pauses.lastIndexOf(LARGE) >= 63, 'a pause for each block')
+  assert.equal(pauses.length - 1 - pauses.lastIndexOf(LARGE), 6, 'pauses among the headers of one record')
+  assert.equal(errorOf(batch), KAFKA_ERROR.none)
+  assert.equal(errorOf(emptyHeaders(sentBatch(['']), 513)), KAFKA_ERROR.messageTooLarge)
+})
+
+test('an uncompressed batch of the default maximum size is validated without a pause', () => {
+  assert.deepEqual([...admitBatch(PORTS, sentBatch(new Array(1000).fill('x'.repeat(1000))), RULES, 11)], [])
 })

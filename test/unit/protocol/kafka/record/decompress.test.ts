@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { runSync } from '#base/pace/slicer'
 import { NodeCompression } from '#runtime'
 import { CODEC, decompress } from '../../../../../src/protocol/kafka/record/compression/decompress.ts'
 import { Seeded } from '../../../../fuzz/seeded.ts'
@@ -41,13 +43,14 @@ const SAMPLES: readonly (readonly [name: string, codec: number, base64: string])
   ],
 ]
 
-const open = (codec: number, input: Buffer, bytesMax?: number): Buffer => decompress(new NodeCompression(), codec, input, bytesMax)
+const open = (codec: number, input: Buffer, bytesMax = 1 << 20, isStrict = false): Buffer =>
+  runSync(decompress(new NodeCompression(), codec, input, { bytesMax, isStrict }))
 
 for (const [name, codec, base64] of SAMPLES) {
   const sample = Buffer.from(base64, 'base64')
 
   test(`${name} is decompressed, up to a limit`, () => {
-    assert.deepEqual(open(codec, sample, CONTENT.length), CONTENT)
+    assert.deepEqual(open(codec, sample, CONTENT.length, true), CONTENT)
     assert.throws(() => open(codec, sample, CONTENT.length - 1), { code: ERROR_CODES.tooLarge })
   })
 
@@ -61,6 +64,33 @@ for (const [name, codec, base64] of SAMPLES) {
         } catch (error) {
           if (!isPlatformError(error)) throw error
         }
+      }
+    }
+  })
+
+  if (name.includes('checksum'))
+    test(`${name}: validation notices any change of content or checksum, and stored batches stay readable`, () => {
+      const flipped = (at: number): Buffer => Buffer.from(sample).fill(sample.readUInt8(at) ^ 8, at, at + 1)
+      for (let at = 0; at < sample.length; at++)
+        assert.throws(() => open(codec, flipped(at), undefined, true), isPlatformError, `byte ${at}`)
+      assert.deepEqual(open(codec, flipped(sample.length - 1)), CONTENT)
+    })
+
+  test(`${name}: seeded splices stay within the memory limit, with work bounded by input and limit`, () => {
+    const random = new Seeded(sample.length)
+    const bytesMax = 512 * 1024
+    for (let round = 0; round < 500; round++) {
+      const at = random.below(sample.length)
+      const filler = Buffer.alloc(random.below(4000), random.pick([0, 0xff, sample.subarray(at, at + 1 + random.below(8))]))
+      const input = Buffer.concat([sample.subarray(0, at), filler, sample.subarray(at + random.below(4))])
+      const work = decompress(new NodeCompression(), codec, input, { bytesMax, isStrict: random.once(2) })
+      try {
+        let slices = 1
+        let step = work.next()
+        for (; !step.done; step = work.next()) assert.ok(++slices <= 16 + input.length / 128, `round ${round}`)
+        assert.ok(step.value.buffer.byteLength <= bytesMax, `round ${round}`)
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
       }
     }
   })

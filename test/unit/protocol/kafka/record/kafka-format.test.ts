@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { runSync } from '#base/pace/slicer'
 import type { Logger } from '#base/port/logger'
 import { RecordCursor } from '#contract/record/record-batch'
 import { decodeMessageProperties, KafkaFormat } from '#protocol'
@@ -19,7 +21,7 @@ function unpacked(batch: Buffer) {
   const describe = () =>
     ({ id: 7, storage: 'segment', model: 'independent', partition: { topic: 'orders', topicId: '', index: 3 } }) as const
   const format = new KafkaFormat({ clock: new HandClock(), compression: new NodeCompression(), logger, metrics }, { describe }, PROPERTIES)
-  const plain = format.unpack(7, storedBatch('orders', batch, 100))
+  const [plain] = runSync(format.unpack(7, storedBatch('orders', batch, 100), 100)).batches
   const messages = []
   const cursor = new RecordCursor()
   if (plain !== undefined) cursor.reset(plain)

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Batches as Kafka producers send them, and their messages as consumers read them.
+import { runSync } from '#base/pace/slicer'
 import { NodeCompression } from '#runtime'
 import { BATCH_AT, KAFKA_HEADER_BYTES, readInt64, seal, writeInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { encodeHeaders, type Header, KafkaBatchWriter } from '../../../../../src/protocol/kafka/record/kafka-batch-writer.ts'
-import { KafkaRecordCursor, type Span } from '../../../../../src/protocol/kafka/record/kafka-record-cursor.ts'
+import { openRecords, type Span } from '../../../../../src/protocol/kafka/record/kafka-record-cursor.ts'
 
 export interface SentMessage {
   readonly key?: Buffer | string
@@ -74,7 +75,7 @@ export interface ReadMessage {
 export function messagesIn(records: Buffer | readonly Buffer[] | null): readonly ReadMessage[] {
   const messages: ReadMessage[] = []
   for (const batch of batchesIn(records)) {
-    const cursor = new KafkaRecordCursor(new NodeCompression(), batch)
+    const cursor = runSync(openRecords(new NodeCompression(), batch))
     const text = ({ isNull, start, end }: Span): string | null => (isNull ? null : cursor.bytes.toString('utf8', start, end))
     while (cursor.next()) {
       const headers: string[] = []

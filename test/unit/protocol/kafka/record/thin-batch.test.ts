@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { runSync } from '#base/pace/slicer'
+import type { KeepsMessage } from '#contract/client/partition-client'
 import { CODEC } from '../../../../../src/protocol/kafka/record/compression/decompress.ts'
 import { BATCH_AT, checksumOf, codecOf, KAFKA_HEADER_BYTES, readInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { encodeHeaders, KafkaBatchWriter } from '../../../../../src/protocol/kafka/record/kafka-batch-writer.ts'
-import { KafkaRecordCursor } from '../../../../../src/protocol/kafka/record/kafka-record-cursor.ts'
+import { openRecords } from '../../../../../src/protocol/kafka/record/kafka-record-cursor.ts'
 import { thinBatch } from '../../../../../src/protocol/kafka/record/thin-batch.ts'
 import { NodeCompression } from '../../../../../src/runtime/node-compression.ts'
 
 const compression = new NodeCompression()
+const thin = (batch: Buffer, keeps: KeepsMessage) => runSync(thinBatch(compression, batch, keeps))
 
 /** Five records, a second apart: the third has no key, the fourth an empty key and no value. */
 function batchOf(codec: number): Buffer {
@@ -25,7 +29,7 @@ function batchOf(codec: number): Buffer {
 }
 
 function recordsOf(batch: Buffer): { delta: number; timeMs: number; bytes: Buffer }[] {
-  const cursor = new KafkaRecordCursor(compression, batch)
+  const cursor = runSync(openRecords(compression, batch))
   const records = []
   while (cursor.next())
     records.push({ delta: cursor.offsetDelta, timeMs: cursor.timeMs, bytes: cursor.bytes.subarray(cursor.start, cursor.end) })
@@ -35,7 +39,7 @@ function recordsOf(batch: Buffer): { delta: number; timeMs: number; bytes: Buffe
 for (const name of ['none', 'gzip'] as const)
   test(`records that stay keep their bytes, offsets and times, and the batch its end and its producer: codec ${name}`, () => {
     const batch = batchOf(CODEC[name])
-    const left = thinBatch(compression, batch, (delta) => delta === 1 || delta === 3)
+    const left = thin(batch, (delta) => delta === 1 || delta === 3)
     assert.ok(typeof left === 'object')
     const { payload, newestMs } = left
     const all = recordsOf(batch)
@@ -48,7 +52,7 @@ for (const name of ['none', 'gzip'] as const)
 
 test('an empty key is a key, and only a null value makes a tombstone', () => {
   const seen: unknown[] = []
-  const left = thinBatch(compression, batchOf(CODEC.none), (_delta, key, isTombstone) => {
+  const left = thin(batchOf(CODEC.none), (_delta, key, isTombstone) => {
     seen.push([key?.bytes.toString('utf8', key.start, key.end), isTombstone])
     return false
   })
@@ -64,11 +68,11 @@ test('an empty key is a key, and only a null value makes a tombstone', () => {
 
 test('a batch of which everything stays, or that cannot be read, is left as it is', () => {
   assert.equal(
-    thinBatch(compression, batchOf(CODEC.gzip), () => true),
+    thin(batchOf(CODEC.gzip), () => true),
     'all',
   )
   assert.equal(
-    thinBatch(compression, batchOf(CODEC.none).subarray(0, -3), () => false),
+    thin(batchOf(CODEC.none).subarray(0, -3), () => false),
     'all',
   )
 })

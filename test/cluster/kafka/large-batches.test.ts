@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// Batches too costly to unpack in one event-loop turn still reach every kind of subscriber, once and in order.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { connectAsync } from 'mqtt'
+import { LIST_OFFSETS } from '../../../src/protocol/kafka/fetch/fetch-api.ts'
+import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
+import { gzipped } from '../../unit/protocol/kafka/record/dense-batches.ts'
+import { SENT_MS, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
+import { until } from '../eventually.ts'
+import { startKafkaNode } from './kafka-nodes.ts'
+import { WireClient } from './wire-client.ts'
+
+test('large compressed batches between small ones', async (context) => {
+  const node = await startKafkaNode(context)
+  const wire = await WireClient.connect(context, node.kafkaPort)
+  await wire.call(CREATE_TOPICS, { topics: [{ name: 'bulk' }] })
+  const subscriptions = [
+    ['bulk', 0],
+    ['bulk', 1],
+    ['$share/zero/bulk', 0],
+    ['$share/one/bulk', 1],
+  ] as const
+  const received = await Promise.all(
+    subscriptions.map(async ([filter, qos]) => {
+      const client = await connectAsync(`mqtt://127.0.0.1:${node.process.port}`, { reconnectPeriod: 0 })
+      context.after(() => void client.end(true))
+      const values: string[] = []
+      client.on('message', (_topic, payload) => values.push(payload.toString()))
+      await client.subscribeAsync(filter, { qos })
+      return values
+    }),
+  )
+  const sent: string[] = []
+  const produce = (count: number) => {
+    // The bulk is in the keys, which MQTT 3.1.1 does not carry, so no QoS 0 message is dropped for a full socket.
+    const messages = Array.from({ length: count }, (_, at) => ({
+      key: 'k'.repeat(5000),
+      value: String(sent.length + at),
+      timeMs: SENT_MS + sent.length + at,
+    }))
+    sent.push(...messages.map(({ value }) => value))
+    return wire.call(PRODUCE, {
+      acks: -1,
+      timeoutMs: 60_000,
+      topics: [{ name: 'bulk', partitions: [{ index: 0, records: gzipped(sentBatch(messages)) }] }],
+    })
+  }
+
+  for (const counts of [[3, 2000, 3, 500, 1], [2]]) {
+    await Promise.all(counts.map(produce))
+    await until(async () => received.every(({ length }) => length >= sent.length), { what: 'subscribers miss messages' })
+  }
+
+  for (const values of received) assert.deepEqual(values, sent)
+  const { topics } = await wire.call(LIST_OFFSETS, { topics: [{ name: 'bulk', partitions: [{ index: 0, timeMs: SENT_MS + 1900 }] }] })
+  assert.equal(topics[0]?.partitions[0]?.offset, 1900)
+})

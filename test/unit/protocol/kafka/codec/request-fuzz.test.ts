@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { isPlatformError } from '#base/error'
+import { readRequest } from '../../../../../src/protocol/kafka/codec/api.ts'
+import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
+import { damaged, describedApis, RandomRequests } from '../../../../cluster/kafka/random-requests.ts'
+import { Seeded } from '../../../../fuzz/seeded.ts'
+
+/** Size, key, version and correlation id. */
+const CLIENT_ID_AT = 12
+const ARRAY_DEPTH_MAX = 4
+
+/** Counts what parsing allocates and visits, also in requests that are then refused. */
+class MeteredReader extends WireReader {
+  slots = 0
+  structures = 0
+  characters = 0
+
+  override count(): number {
+    const count = super.count()
+    this.slots += Math.max(0, count)
+    return count
+  }
+
+  override string(): string | null {
+    const text = super.string()
+    this.characters += text?.length ?? 0
+    return text
+  }
+
+  override skipTags(): void {
+    this.structures++
+    super.skipTags()
+  }
+}
+
+test('a corrupt request of any API and version is parsed or refused, with work and memory linear in its size', async () => {
+  const random = new Seeded(1)
+  const requests = new RandomRequests(random)
+  const outcomes = { parsed: 0, refused: 0 }
+  for (const api of (await describedApis()).values()) {
+    for (let round = 0; round < 150; round++) {
+      const [lowest, highest] = api.versions
+      const version = lowest + (round % (highest - lowest + 1))
+      const frame = damaged(requests.frameOf(api, version), random)
+      const reader = new MeteredReader(frame, CLIENT_ID_AT)
+      try {
+        reader.string()
+        readRequest(api, version, reader)
+        outcomes.parsed++
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+        outcomes.refused++
+      }
+      assert.ok(
+        Math.max(reader.slots / ARRAY_DEPTH_MAX, reader.structures, reader.characters) <= frame.length,
+        `${api.name}, round ${round}`,
+      )
+    }
+  }
+  assert.ok(outcomes.parsed > 1000 && outcomes.refused > 1000, JSON.stringify(outcomes))
+})
