@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One connector at work on this node: reads the logs, hands the records to its lanes, and knows how far it has got.
+import type { Slots } from '#base/pace/slots'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
@@ -49,6 +50,7 @@ export interface RunServices {
   readonly counters: RunCounters
   /** Memory for records that each connector may have now. */
   readonly bufferBytes: () => number
+  readonly fileAppends: Slots
   readonly publish: PublishMessage
   readonly decompress: SourceServices['decompress']
   /** A larger message can't be stored. */
@@ -86,6 +88,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       hashing: ports.hashing,
       logger,
       disk: ports.disk,
+      fileAppends: services.fileAppends,
       backends: ports.backends,
       sql: (address, limits) => ports.sources.sqlWriter(address, limits),
       http: (limits) => ports.sources.http(limits),

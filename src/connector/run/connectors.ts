@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The connectors of the cluster, as this node has its part in them: each runs on one node, and the next one takes it over when that node dies.
+
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { Slots } from '#base/pace/slots'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
@@ -71,6 +73,7 @@ export class Connectors implements Component {
   readonly progress: ProgressStore
   readonly secrets: SecretPlaces
   readonly #host: ConnectorHost
+  readonly #fileAppends = new Slots(1)
   readonly #ports: Ports
   readonly #logger: Logger
   readonly #storage: StorageType
@@ -264,6 +267,7 @@ export class Connectors implements Component {
         store,
         storage: this.#storage,
         keptMs: this.#keptMs,
+        fileAppends: this.#fileAppends,
         counters: this.#counters,
         frame,
         publish,

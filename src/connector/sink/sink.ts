@@ -6,7 +6,9 @@
 //   - Up to `lanes` calls are under way at once, each for other keys.
 //   - A record comes again when its answer was lost, a node has died, or the outcome was 'retry', 'blocked' or 'refused'. It has the same id then.
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
+
 import type { z } from 'zod'
+import type { Slots } from '#base/pace/slots'
 import type { Backends } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
@@ -89,6 +91,8 @@ export interface SinkServices {
   readonly logger: Logger
   /** The data directory. */
   readonly disk: Disk
+  /** Serializes appends on this node, because two connectors may name the same file. */
+  readonly fileAppends: Slots
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
   readonly sql: SourceClients['sqlWriter']

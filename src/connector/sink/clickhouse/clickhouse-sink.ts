@@ -120,7 +120,9 @@ function failureOf(answer: HttpAnswer): WriteOutcome {
   // The server reports too many partitions in one insert as too many parts; a smaller batch passes.
   if (OF_RECORD.includes(code) || answer.body.includes('Too many partitions')) return { kind: 'refused', reason }
   if (OF_SET_UP.includes(code)) return { kind: 'blocked', reason }
-  return { kind: OF_OUTAGE.includes(code) ? 'retry' : 'suspect', reason }
+  if (OF_OUTAGE.includes(code)) return { kind: 'retry', reason }
+  // The parser names the member that it rejects, whatever the code.
+  return { kind: /while read(ing)? the value of key/.test(answer.body) ? 'refused' : 'suspect', reason }
 }
 
 function open(settings: Settings, services: SinkServices): Sink {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends messages to a file in the data directory, each as a line of JSON. What has been written is synced before it counts as carried.
 import { z } from 'zod'
-import { Slots } from '#base/pace/slots'
+import type { Slots } from '#base/pace/slots'
 import type { Disk, DiskFile } from '#base/port/disk'
 import { recordJson, recordJsonText } from '../record-json.ts'
-import { type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 
 const SCHEMA = z.strictObject({
   file: z
@@ -21,11 +21,12 @@ const LOOK_BACK_BYTES = 64 * 1024
 class FileSink implements Sink {
   readonly #path: string
   readonly #disk: Disk
-  readonly #appends = new Slots(1)
+  readonly #appends: Slots
 
-  constructor({ file }: Settings, disk: Disk) {
+  constructor({ file }: Settings, { disk, fileAppends }: SinkServices) {
     this.#path = `${DIRECTORY}/${file}`
     this.#disk = disk
+    this.#appends = fileAppends
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
@@ -77,6 +78,6 @@ export const FILE_SINK = sinkType({
   schema: SCHEMA,
   secrets: [],
   batch: () => ({ records: 1000, waitMs: 1000 }),
-  open: (settings, { disk }) => new FileSink(settings, disk),
+  open: (settings, services) => new FileSink(settings, services),
   preview: (_settings, record) => recordJson(record),
 })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fills the body template of a request. The content type decides how values are encoded, so that none can change the structure of the body.
-import { parseValue, stringifyValue } from '#base/value/json'
+import { parseValue, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import { utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
@@ -43,7 +43,7 @@ export function requestBody(template: Template, record: SinkRecord, contentType:
   const content = fillTemplate(template, record, (value, place) => {
     const isQuoted = quoted[at++] === true
     const isDocument = encode === asJson && !isQuoted && isPayload(place) && record.json !== undefined
-    return encode(isDocument ? record.json : value, isQuoted)
+    return isDocument ? trimJson(record.payload.toString()).replaceAll(/[\r\n]+/g, ' ') : encode(value, isQuoted)
   })
   return { contentType: contentType ?? JSON_TYPE, content }
 }

@@ -5,9 +5,7 @@ import type { DevicePayload } from './payloads.ts'
 
 /** Every number becomes `{ number: DIGITS }`. */
 export const parseDigits = <T = unknown>(json: string): T =>
-  JSON.parse(json, (_key, value: unknown, context?: { readonly source: string }) =>
-    typeof value === 'number' ? { number: context?.source } : value,
-  )
+  JSON.parse(json.replaceAll(/"(?:[^"\\]|\\.)*"|-?\d[-+.\deE]*/g, (token) => (token.startsWith('"') ? token : `{"number":"${token}"}`)))
 
 export interface Envelope {
   readonly payload?: unknown

@@ -12,14 +12,17 @@ const places = {
 }
 
 it('the examples for targets are accepted, and show what becomes of a message', async () => {
-  const page = readFileSync('docs/connector-targets.md', 'utf8').replaceAll('\\\n', '')
+  const page = ['targets', 'web-sinks']
+    .map((name) => readFileSync(`docs/connector-${name}.md`, 'utf8'))
+    .join('')
+    .replaceAll('\\\n', '')
   const examples = [...page.matchAll(/^robustmq ctl connectors set (\w+) (.*)$/gm)].map(
     ([, name = '', words = '']): [string, ConnectorTable] => [
       name,
       Object.fromEntries(
         [...words.matchAll(/(\w+)=(?:'([^']*)'|(\S+))/g)].map(([, key, quoted, plain = '']) => [
           key,
-          quoted ?? (/^(\d+|true)$/.test(plain) ? JSON.parse(plain) : plain),
+          key === 'fields' || /^(\d+|true)$/.test(plain) ? JSON.parse(quoted ?? plain) : (quoted ?? plain),
         ]),
       ),
     ],
@@ -30,7 +33,7 @@ it('the examples for targets are accepted, and show what becomes of a message', 
     assert.ok(source === undefined && 'sink' in definition)
     const { sink, settings } = definition
     types.add(sink.type)
-    assert.ok(sink.preview(settings, recordOf('plant/7/a', { temp: 21.5 })), name)
+    assert.ok(sink.preview(settings, recordOf('plant/7/a', { temp: 21.5, ts: 1_769_851_800 })), name)
   }
   const listed = [...page.matchAll(/^\| \[`(\w+)`\]/gm)].map(([, type]) => type as string)
   assert.deepEqual([...types].sort(), listed.sort())

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { it } from 'node:test'
+import { Slots } from '#base/pace/slots'
 import { NodeDisk } from '#runtime'
 import { FILE_SINK } from '../../../../../src/connector/sink/file/file-sink.ts'
 import type { SinkServices } from '../../../../../src/connector/sink/sink.ts'
@@ -12,7 +14,7 @@ import { recordOf } from '../../sink-record.ts'
 it('each message is a line; what a crash left of one is replaced', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
   context.after(() => rmSync(directory, { recursive: true }))
-  const services = { disk: await NodeDisk.open(directory) } as unknown as SinkServices
+  const services = { fileAppends: new Slots(1), disk: await NodeDisk.open(directory) } as unknown as SinkServices
   const settings = FILE_SINK.schema.parse({ file: 'all.jsonl' })
   const topics = (): readonly string[] =>
     readFileSync(join(directory, 'export/all.jsonl'), 'utf8')
@@ -28,9 +30,9 @@ it('each message is a line; what a crash left of one is replaced', async (contex
   const second = FILE_SINK.open(settings, services)
   await second.write([recordOf('d', 4)])
   assert.deepEqual(topics(), ['a', 'b', 'c', 'd'])
-  // The file is rotated away.
+  // The file is rotated away, and another connector names it too.
   rmSync(join(directory, 'export/all.jsonl'))
-  await Promise.all([second.write([recordOf('e', 5)]), second.write([recordOf('f', 6)])])
+  await Promise.all([second.write([recordOf('e', 5)]), FILE_SINK.open(settings, services).write([recordOf('f', 6)])])
   assert.deepEqual(topics(), ['e', 'f'])
   for (const file of ['../x', '/etc/x', 'a/b', '.x']) assert.equal(FILE_SINK.schema.safeParse({ file }).success, false)
 })
