@@ -36,7 +36,7 @@ export const FULL_AREAS = {
   nodes: { debian: CLIENTS, steps: [files('nodes')] },
   kafka: { debian: [...CLIENTS, 'chromium', 'protobuf-compiler'], steps: [files('kafka')] },
   connectors: {
-    debian: [...CLIENTS, ...DATABASES, 'pgbouncer', 'slapd', 'rabbitmq-server', 'influxdb', 'victoria-metrics'],
+    debian: [...CLIENTS, ...DATABASES, 'pgbouncer', 'slapd', 'rabbitmq-server', 'influxdb', 'victoria-metrics', 'clickhouse-server'],
     conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch' },
     steps: [files('connectors')],
   },

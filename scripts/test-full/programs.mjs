@@ -12,6 +12,7 @@ const CACHE = path.join(IS_ROOT ? '/var/cache' : path.join(homedir(), '.cache'),
 
 /** Packages that start a service when they are installed. Tests start their own servers. */
 const SERVICES = {
+  'clickhouse-server': 'clickhouse-server',
   haproxy: 'haproxy',
   influxdb: 'influxdb',
   'mariadb-server': 'mariadb',
