@@ -101,6 +101,8 @@ export class ConnectorService {
     const nested = nest(given)
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(String(nested['type'])))
     const definition = await readDefinition(name, table, secrets)
+    // Tools that apply an existing definition again keep working.
+    if (JSON.stringify(table) !== JSON.stringify(before?.table)) refuseDefects(definition)
     if (before === undefined) await this.#connectors.begin(definition)
     await entries.put(name, { table, isPaused: before?.isPaused ?? false })
   }
@@ -151,6 +153,7 @@ export class ConnectorService {
     const table = nest(given)
     const { secrets } = this.#connectors
     const definition = await readDefinition('preview', table, secrets)
+    refuseDefects(definition)
     const { filters, accepts, compute } = definition
     if (!filters.some((filter) => matches(filter, topic))) return { isCarried: false }
     const sample = sampleOf(topic, payload, this.#clock.realtime())
@@ -169,6 +172,10 @@ export class ConnectorService {
 }
 
 const pairOf = <T>(name: string, value: T | undefined): readonly (readonly [string, T])[] => (value === undefined ? [] : [[name, value]])
+
+function refuseDefects({ defects }: Definition): void {
+  if (defects.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, defects.join('; '))
+}
 
 function refuseOfFile(name: string, connector: KnownConnector | undefined): void {
   if (connector?.isOfFile === true)

@@ -20,6 +20,11 @@ export type ConnectorTable = Readonly<Record<string, unknown>>
 
 const FILTER = z.string().refine(isValidFilter, 'expected a topic filter: "+" and "#" alone in their level, "#" in the last')
 
+/** Memory for one batch. */
+const BATCH_BYTES = 1024 * 1024
+/** With a larger `batch_records`, a batch gets this much for each record. */
+const RECORD_BYTES = 640
+
 const EXPRESSION = z.string().max(10_000)
 
 /** Keys of connectors of all types. */
@@ -58,6 +63,8 @@ interface CommonDefinition {
   readonly settings: unknown
   /** Removes the connector's secrets from an error text. */
   readonly redact: Redact
+  /** Settings that parse but can never work, each as 'key: reason'. Refused for a new connector; an existing one runs and raises an alarm. */
+  readonly defects: readonly string[]
   /** Of topics here; of those at the other system where messages come from there. */
   readonly filters: readonly string[]
   /** Whether a message is carried. */
@@ -79,7 +86,7 @@ export interface SinkDefinition extends CommonDefinition {
   readonly start: 'latest' | 'earliest'
   /** Infinity for no limit. */
   readonly rate: number
-  readonly batch: { readonly records: number; readonly waitMs: number }
+  readonly batch: { readonly records: number; readonly bytes: number; readonly waitMs: number }
 }
 
 export type Definition = SinkDefinition | SourceDefinition
@@ -109,22 +116,50 @@ export async function readDefinition(name: string, table: ConnectorTable, places
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
   const common = { ...compiled, settings, redact }
-  return source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
+  const definition =
+    source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
+  return {
+    ...definition,
+    defects: [...definition.defects, ...((source ?? sink)?.defects?.(settings) ?? [])].map((defect) => redact(defect)),
+  }
 }
 
 function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output<typeof SINK_SCHEMA>): SinkDefinition {
   const size = sink.batch(common.settings)
+  const rate = data.rate ?? Number.POSITIVE_INFINITY
+  const waitMs = size.records === 1 ? 0 : (data.batch_time ?? size.waitMs)
+  // A default batch must not exceed the rate in one burst.
+  const recordsDefault = Math.min(size.records, Math.ceil(rate * Math.max(1, waitMs / 1000)))
   return {
     ...common,
+    defects: [...common.defects, ...filterDefects(common.filters), ...(size.records === 1 ? unbatchedDefects(data) : [])],
     sink,
     key: data.key,
     start: data.start,
-    rate: data.rate ?? Number.POSITIVE_INFINITY,
+    rate,
     batch: {
-      records: size.records === 1 ? 1 : (data.batch_records ?? size.records),
-      waitMs: size.records === 1 ? 0 : (data.batch_time ?? size.waitMs),
+      records: size.records === 1 ? 1 : (data.batch_records ?? recordsDefault),
+      bytes: Math.max(BATCH_BYTES, (data.batch_records ?? 0) * RECORD_BYTES),
+      waitMs,
     },
   }
+}
+
+function unbatchedDefects({ batch_records = 1, batch_time = 0 }: z.output<typeof SINK_SCHEMA>): readonly string[] {
+  return [...(batch_records > 1 ? ['batch_records'] : []), ...(batch_time > 0 ? ['batch_time'] : [])].map(
+    (key) => `${key}: has no effect, because these settings send one message per request (HTTP batches need array = true)`,
+  )
+}
+
+/** Filters that no stored message can match. Below $SYS, only the states that bridges publish are stored. */
+function filterDefects(filters: readonly string[]): readonly string[] {
+  return filters.flatMap((filter) => {
+    if (/^\$SYS(?:$|\/(?!broker\/connection\/))/.test(filter))
+      return `filter: ${filter} is not stored, so a connector cannot read it: subscribe to events and statistics with an MQTT client`
+    if (/^\$(?:share|exclusive|delayed)\//.test(filter))
+      return `filter: ${filter} has a prefix that is not part of the topic: leave the prefix out`
+    return []
+  })
 }
 
 async function commonOf(
@@ -135,6 +170,7 @@ async function commonOf(
   return {
     name,
     filters: [filter].flat(),
+    defects: [],
     accepts: (record) => expression === undefined || expression(record) === true,
     compute: set === undefined ? undefined : await compileAll(set),
   }

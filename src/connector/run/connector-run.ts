@@ -7,6 +7,7 @@ import type { Ports } from '#base/port/ports'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { OutgoingMessage, PublishOwner, ShardSequences, ShardStore } from '#messaging'
 import type { SinkDefinition } from '../definition/definition.ts'
+import { RecordError } from '../sink/record-error.ts'
 import { fillTemplate, textOf } from '../sink/template.ts'
 import type { SourceServices } from '../source/source.ts'
 import { Delivery } from './delivery.ts'
@@ -21,7 +22,6 @@ import type { RecordFrame, StoredRecord } from './stored-record.ts'
 
 /** Writes under way at the same time. */
 const LANES = 4
-const BATCH_BYTES_MAX = 1024 * 1024
 /** A write that is under way when the connector stops has so long to end. What it has written then comes again. */
 const STOP_MS_MAX = 5_000
 const CLOSE_MS_MAX = 1_000
@@ -63,6 +63,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   readonly #standing: Standing
   readonly #deadLetters: DeadLetters
   readonly #delivery: Delivery
+  /** The last one is an extra lane for records with a `failure`. */
   readonly #lanes: readonly Lane[]
   readonly #reader: LogReader
   readonly #replay: Replay
@@ -106,8 +107,10 @@ export class ConnectorRun implements Run, ReaderOwner {
       rate,
       finished: (records) => this.#finished(records),
     })
-    const limits = { ...batch, bytes: BATCH_BYTES_MAX }
-    this.#lanes = Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, limits))
+    this.#lanes = [
+      ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, batch)),
+      new Lane(clock, { deliver: (records) => this.#delivery.reject(records) }, { ...batch, waitMs: 0 }),
+    ]
     this.#reader = new LogReader(store, { clock, logger }, { name, filters, frame }, places, this)
     this.#replay = new Replay({
       clock,
@@ -116,7 +119,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       decode: frame.decode,
       roomBytes: () => this.roomBytes,
       pass: (record) => {
-        this.#pass(record)
+        this.take(record)
         this.taken()
       },
     })
@@ -185,22 +188,25 @@ export class ConnectorRun implements Run, ReaderOwner {
   }
 
   take(record: StoredRecord): void {
-    if (this.#definition.accepts(record)) this.#pass(record)
-  }
-
-  #pass(record: StoredRecord): void {
-    const { key, compute } = this.#definition
-    if (compute !== undefined) record.fields = compute(record)
+    const { accepts, key, compute } = this.#definition
+    try {
+      if (record.origin.isReplay !== true && !accepts(record)) return
+      if (compute !== undefined) record.fields = compute(record)
+      record.keyHash = hashOf(key === undefined ? record.topic : fillTemplate(key, record, textOf))
+    } catch (error) {
+      if (!(error instanceof RecordError)) throw error
+      record.failure = error.message
+    }
     record.origin.begin(record)
     this.#buffered++
     this.#bufferedBytes += record.sizeBytes
-    const lane = placeOf(key === undefined ? record.topic : fillTemplate(key, record, textOf))
     record.forgetJson()
-    this.#lanes[lane % LANES]?.push(record)
+    this.#lanes[record.failure === undefined ? record.keyHash % LANES : LANES]?.push(record)
   }
 
   taken(): void {
-    for (const lane of this.#lanes) lane.review()
+    const isBufferFull = this.roomBytes <= 0
+    for (const lane of this.#lanes) lane.review(isBufferFull)
   }
 
   lost(count: number, log: LogId): void {
@@ -222,9 +228,9 @@ export class ConnectorRun implements Run, ReaderOwner {
   }
 }
 
-/** FNV-1a. */
-function placeOf(key: string): number {
+/** FNV-1a, cut to a small integer. */
+function hashOf(key: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
-  return (hash ^ (hash >>> 15)) >>> 0
+  return (hash ^ (hash >>> 15)) & 0x3fffffff
 }

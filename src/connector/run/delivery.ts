@@ -1,16 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
-// Brings a batch to the target, however long it takes. Tries again while only time can help, finds the record that the target refuses, and waits for people when the set-up
-// is wrong. Nothing is dropped: a record is finished when the target has it, or the dead letters.
+// Delivers batches to the target, however long it takes: retries during an outage, waits while the configuration is wrong, and isolates poison records.
+// Nothing is dropped: a record is finished when it is written or dead-lettered.
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
+import { RecordError } from '../sink/record-error.ts'
 import type { Refusal, Sink, WriteOutcome } from '../sink/sink.ts'
 import type { DeadLetters } from './letter/dead-letters.ts'
+import { PoisonEvidence } from './poison-evidence.ts'
 import { BLOCKED_MS, RetryWaits, thrownBy } from './retry-waits.ts'
 import type { Standing } from './standing.ts'
 import type { StoredRecord } from './stored-record.ts'
 
 /** When the target has refused so many records and taken none, it is the set-up that is wrong, and not the records. */
 const REFUSED_MAX = 100
+/** A suspect record is retried this often before other records are compared with it, so that brief errors reorder nothing. */
+const GRACE_RETRIES = 3
+/** New probes between two attempts of a suspect record. Limits the load on a failing target. */
+const PROBES_MAX = 16
+/** Between attempts of a suspect record while other records succeed. */
+const STRIKE_MS = 250
+
+/** The records queued behind those being delivered, in order. */
+export type Backlog = () => readonly StoredRecord[]
+
+/** The state of isolating one suspect record. */
+interface Isolation {
+  failures: number
+  /** Consecutive rounds in which no other record succeeded. */
+  idleRounds: number
+  /** Probes that have failed since one succeeded. */
+  readonly tried: Set<StoredRecord>
+  probesMax: number
+}
 
 export interface DeliveryParts {
   readonly clock: Clock
@@ -29,6 +50,11 @@ export interface DeliveryParts {
 export class Delivery {
   readonly #parts: DeliveryParts
   readonly #waits: RetryWaits
+  /** Not cut short by other lanes' successes: a suspect record must fail over time. */
+  readonly #isolationWaits: RetryWaits
+  readonly #evidence: PoisonEvidence
+  /** Successful probes. They stay queued and are skipped in their turn, unless an earlier record of their key was written after them. */
+  readonly #writtenAhead = new Set<StoredRecord>()
   /** When the rate allows the next record. */
   #nextMs = 0
   /** Records that went to the dead letters since the target has taken one, or somebody has resumed the connector. */
@@ -38,6 +64,8 @@ export class Delivery {
   constructor(parts: DeliveryParts) {
     this.#parts = parts
     this.#waits = new RetryWaits(parts.clock, parts.random)
+    this.#isolationWaits = new RetryWaits(parts.clock, parts.random)
+    this.#evidence = new PoisonEvidence(parts.clock)
   }
 
   get #isStopped(): boolean {
@@ -48,12 +76,14 @@ export class Delivery {
   wake(): void {
     this.#refused = 0
     this.#waits.wake()
+    this.#isolationWaits.wake()
   }
 
   /** What is being written is brought to its end; nothing is tried again. */
   stop(): void {
     this.#refused = 0
     this.#waits.stop()
+    this.#isolationWaits.stop()
   }
 
   /** Says how the target is before there are records. Resolves when it is in reach, with the first record, or when it was stopped. Never rejects. */
@@ -73,35 +103,108 @@ export class Delivery {
   }
 
   /** Resolves when the records are finished, or when it was stopped. Never rejects. */
-  async deliver(batch: readonly StoredRecord[]): Promise<void> {
+  async deliver(batch: readonly StoredRecord[], backlog: Backlog = () => []): Promise<void> {
+    if (this.#isStopped) return
+    if (this.#writtenAhead.size === 0 || !batch.some((record) => this.#writtenAhead.has(record))) await this.#send(batch, backlog)
+    else if (batch.every((record) => this.#writtenAhead.has(record))) {
+      for (const record of batch) this.#writtenAhead.delete(record)
+      this.#parts.finished(batch)
+    } else await this.#bisect(batch, backlog)
+  }
+
+  /** Dead-letters records that have a `failure`, without sending them. */
+  reject(records: readonly StoredRecord[]): Promise<void> {
+    return this.#settle(
+      records,
+      records.map(({ failure = '' }, index) => ({ index, reason: failure, isUnsent: true })),
+    )
+  }
+
+  async #send(batch: readonly StoredRecord[], backlog: Backlog): Promise<void> {
     let records = batch
-    for (let attempt = 0; !this.#isStopped; attempt++) {
-      if (!(await this.#admitted(records.length))) return
-      const outcome = await this.#write(records)
-      const { standing } = this.#parts
+    let isolation: Isolation | undefined
+    for (let attempt = 0; await this.#admitted(records.length); attempt++) {
+      const outcome = await this.#write(records, this.#writtenAhead)
       switch (outcome.kind) {
         case 'done':
-          standing.worked()
-          if ((outcome.refused?.length ?? 0) < records.length) this.wake()
-          await this.#settle(records, outcome.refused)
-          return
+          if ((outcome.refused ?? []).filter(({ isUnsent }) => isUnsent).length < records.length) this.#parts.standing.worked()
+          return await this.#settle(records, outcome.refused)
         case 'refused':
-          await this.#narrow(records, outcome.reason)
-          return
+          if (records.length > 1) return await this.#bisect(records, backlog)
+          this.#parts.standing.worked()
+          return await this.#settle(records, [{ index: 0, reason: outcome.reason }])
         case 'suspect':
+          if (records.length > 1) return await this.#bisect(records, backlog)
+          isolation ??= { failures: 0, idleRounds: 0, tried: new Set(), probesMax: 2 }
+          if (await this.#isolate(records[0] as StoredRecord, outcome.reason, backlog(), isolation)) return
+          break
         case 'blocked':
         case 'retry':
           if (outcome.kind === 'retry' && outcome.taken !== undefined) {
-            const { count, refused } = outcome.taken
-            if (refused.length < count) this.#refused = 0
-            await this.#settle(records.slice(0, count), refused)
-            records = records.slice(count)
+            await this.#settle(records.slice(0, outcome.taken.count), outcome.taken.refused)
+            records = records.slice(outcome.taken.count)
             attempt = 0
           }
           await this.#wait(outcome, attempt)
           break
       }
     }
+  }
+
+  /** Handles one failure of a suspect record. True when the record is a dead letter now, false when it is to be tried again. */
+  async #isolate(record: StoredRecord, reason: string, backlog: readonly StoredRecord[], isolation: Isolation): Promise<boolean> {
+    const { standing } = this.#parts
+    const evidence = this.#evidence
+    const waits = this.#isolationWaits
+    const isInGrace = ++isolation.failures <= GRACE_RETRIES
+    const isStrike = evidence.failed(record, isInGrace)
+    const last = backlog.at(-1)
+    const isExhausted = last === undefined || this.#writtenAhead.has(last)
+    if (evidence.isPoison(record, isExhausted)) {
+      evidence.rememberPoison(reason)
+      standing.worked()
+      this.#refused = 0
+      await this.#settle([record], [{ index: 0, reason }])
+      return true
+    }
+    // A familiar error needs the same evidence but no pauses, or a steady trickle of poison records would stall the lane.
+    const isFamiliar = evidence.isFamiliar(reason)
+    if (!isFamiliar || isolation.idleRounds > 0) standing.failed('retrying', reason)
+    if (isInGrace) {
+      if (!isFamiliar) await waits.backOff(isolation.failures - 1)
+    } else if ((await this.#probe(record, backlog, isolation)) || isStrike) {
+      isolation.idleRounds = 0
+      if (!isFamiliar) await waits.sleep(STRIKE_MS)
+    } else {
+      // The next record to arrive may settle the question, so it should not wait long.
+      await waits.backOff(isExhausted ? Math.min(isolation.idleRounds, GRACE_RETRIES) : isolation.idleRounds)
+      isolation.idleRounds++
+    }
+    return false
+  }
+
+  /** Writes later records singly until one succeeds, and returns whether one did. */
+  async #probe(suspect: StoredRecord, backlog: readonly StoredRecord[], isolation: Isolation): Promise<boolean> {
+    const { tried } = isolation
+    const unwritten = backlog.filter((record) => !this.#writtenAhead.has(record))
+    if (unwritten.every((record) => tried.has(record))) tried.clear()
+    const probes = probeOrder(suspect, unwritten).filter((record) => !tried.has(record))
+    for (const probe of probes.slice(0, isolation.probesMax)) {
+      if (!(await this.#admitted(1))) return false
+      const outcome = await this.#write([probe], backlog.slice(backlog.indexOf(probe)))
+      if (outcome.kind === 'retry') return false
+      if (writtenOf([probe], outcome).length > 0) {
+        this.#writtenAhead.add(probe)
+        // The next round repeats the failed probes, so a run of poison records collects its strikes together.
+        isolation.probesMax = tried.size + PROBES_MAX
+        tried.clear()
+        return true
+      }
+      if (outcome.kind === 'suspect') this.#evidence.failed(probe)
+      tried.add(probe)
+    }
+    isolation.probesMax = Math.min(PROBES_MAX, isolation.probesMax * 2)
+    return false
   }
 
   /** Says what is in the way, and waits until the next attempt. */
@@ -125,25 +228,34 @@ export class Delivery {
     return await this.#waits.until(mayWrite)
   }
 
-  async #write(records: readonly StoredRecord[]): Promise<WriteOutcome> {
+  /** `later`: records that must end up behind these if they share a key. */
+  async #write(records: readonly StoredRecord[], later: Iterable<StoredRecord>): Promise<WriteOutcome> {
     this.#hasWritten = true
+    const sequence = this.#evidence.beginWrite()
+    let outcome: WriteOutcome
     try {
-      return await this.#parts.sink.write(records)
+      outcome = await this.#parts.sink.write(records)
     } catch (error) {
-      return thrownBy(error)
+      return outcomeOfThrow(error, records.length)
     }
+    const written = writtenOf(records, outcome)
+    if (written.length === 0) return outcome
+    this.#evidence.succeeded(sequence, written)
+    this.#refused = 0
+    if (outcome.kind === 'done') this.#waits.wake()
+    if (this.#writtenAhead.size > 0) {
+      const keys = new Set(written.map(({ keyHash }) => keyHash))
+      for (const record of later) if (keys.has(record.keyHash)) this.#writtenAhead.delete(record)
+    }
+    return outcome
   }
 
   /** The first half is finished before the second begins: both may have records of one key. */
-  async #narrow(records: readonly StoredRecord[], reason: string): Promise<void> {
-    if (records.length === 1) {
-      this.#parts.standing.worked()
-      await this.#settle(records, [{ index: 0, reason }])
-      return
-    }
+  async #bisect(records: readonly StoredRecord[], backlog: Backlog): Promise<void> {
     const half = records.length >> 1
-    await this.deliver(records.slice(0, half))
-    await this.deliver(records.slice(half))
+    const second = records.slice(half)
+    await this.deliver(records.slice(0, half), () => second.concat(backlog()))
+    await this.deliver(second, backlog)
   }
 
   async #settle(records: readonly StoredRecord[], refused: readonly Refusal[] = []): Promise<void> {
@@ -166,10 +278,43 @@ export class Delivery {
     for (let attempt = 0; !this.#isStopped; attempt++) {
       if (await this.#parts.deadLetters.add(record, reason)) {
         record.isRefused = true
+        this.#evidence.forget(record)
         return true
       }
       await this.#waits.backOff(attempt)
     }
     return false
   }
+}
+
+/** The records that the target has stored. */
+function writtenOf(records: readonly StoredRecord[], outcome: WriteOutcome): readonly StoredRecord[] {
+  if (outcome.kind !== 'done' && outcome.kind !== 'retry') return []
+  const { count = 0, refused = [] } = outcome.kind === 'done' ? { count: records.length, refused: outcome.refused } : (outcome.taken ?? {})
+  if (count === records.length && refused.length === 0) return records
+  const indexes = new Set(refused.map(({ index }) => index))
+  return records.filter((_, index) => index < count && !indexes.has(index))
+}
+
+function outcomeOfThrow(error: unknown, count: number): WriteOutcome {
+  if (error instanceof RecordError) {
+    const reason = error.message
+    return count > 1 ? { kind: 'refused', reason } : { kind: 'done', refused: [{ index: 0, reason, isUnsent: true }] }
+  }
+  // Encoders throw these, whereas networks and disks do not.
+  const mayBeOfRecord = [TypeError, RangeError, URIError, SyntaxError].some((type) => error instanceof type)
+  return mayBeOfRecord ? { kind: 'suspect', reason: thrownBy(error).reason } : thrownBy(error)
+}
+
+/** Records that overtake no record of their own key come first. */
+function probeOrder(suspect: StoredRecord, records: readonly StoredRecord[]): readonly StoredRecord[] {
+  const keys = new Set([suspect.keyHash])
+  const heads: StoredRecord[] = []
+  const others: StoredRecord[] = []
+  for (const record of records) {
+    const group = keys.has(record.keyHash) ? others : heads
+    group.push(record)
+    keys.add(record.keyHash)
+  }
+  return heads.concat(others)
 }

@@ -17,8 +17,6 @@ export class Lane {
   readonly #limits: BatchLimits
   #waiting: StoredRecord[] = []
   #waitingBytes = 0
-  /** When the first of them came. Those that came during a write have waited long enough. */
-  #sinceMs = 0
   #writing: Promise<void> | undefined
   #timer: Timer | undefined
   #isStopped = false
@@ -35,16 +33,16 @@ export class Lane {
   }
 
   push(record: StoredRecord): void {
-    if (this.#waiting.length === 0) this.#sinceMs = this.#clock.monotonic()
+    record.queuedMs = Math.floor(this.#clock.monotonic())
     this.#waiting.push(record)
     this.#waitingBytes += record.sizeBytes
   }
 
-  /** Begins to write when there is enough, or enough time has passed. */
-  review(): void {
+  /** Begins to write when there is enough, or enough time has passed. `isBufferFull`: no more records can arrive, so waiting is useless. */
+  review(isBufferFull = false): void {
     if (this.#writing !== undefined || this.#isStopped || this.#waiting.length === 0) return
     const { records, bytes, waitMs } = this.#limits
-    const restMs = this.#sinceMs + waitMs - this.#clock.monotonic()
+    const restMs = isBufferFull ? 0 : (this.#waiting[0] as StoredRecord).queuedMs + waitMs - this.#clock.monotonic()
     if (this.#waiting.length >= records || this.#waitingBytes >= bytes || restMs <= 0) this.#writing = this.#write()
     else
       this.#timer ??= this.#clock.after(restMs, () => {
@@ -60,9 +58,8 @@ export class Lane {
   }
 
   async #write(): Promise<void> {
-    await this.#delivery.deliver(this.#take())
+    await this.#delivery.deliver(this.#take(), () => this.#waiting)
     this.#writing = undefined
-    this.#sinceMs = Number.NEGATIVE_INFINITY
     this.review()
   }
 

@@ -153,12 +153,12 @@ export class SourceRun implements Run {
       receiver.settled(tag, false)
       return undefined
     }
-    if (!accepts(message)) {
-      receiver.settled(tag, true)
-      return undefined
-    }
-    if (compute !== undefined) message.fields = compute(message)
     try {
+      if (!accepts(message)) {
+        receiver.settled(tag, true)
+        return undefined
+      }
+      if (compute !== undefined) message.fields = compute(message)
       const { topic, payload, qos, retain, properties } = source.publishedAs(settings, message, frame.cluster)
       if (payload.length > messageBytesMax)
         throw new PlatformError(ERROR_CODES.tooLarge, `a message of ${payload.length} bytes is too large`)

@@ -37,6 +37,12 @@ export class StoredRecord implements SinkRecord {
   readonly qos: number
   readonly retain: boolean
   fields = NOTHING
+  /** Hash of the ordering key. */
+  keyHash = 0
+  /** When the record entered its lane, on the monotonic clock. */
+  queuedMs = 0
+  /** Why `where`, `set` or `key` could not be evaluated. */
+  failure: string | undefined
   /** The target has it, or the dead letters. */
   isDone = false
   /** It is a dead letter. */

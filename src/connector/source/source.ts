@@ -83,6 +83,8 @@ export interface SourceType<Settings = unknown> {
   /** As that of a target: the keys besides the common ones, each with `.describe()`. */
   readonly schema: z.ZodObject
   readonly secrets: readonly string[]
+  /** Why settings that the schema accepts can never work; each entry begins with its key. */
+  defects?(settings: Settings): string[]
   /** Every node runs it, since any of them may be called. */
   readonly isEverywhere?: boolean
   /** Connects to nothing: `receive` does. */

@@ -79,7 +79,8 @@ export class Pipeline {
 
   /** Resolves when every record is written or dead-lettered, or when the test ends. */
   async start(records: readonly StoredRecord[], batchSize = this.#batchMax): Promise<void> {
-    for (let at = 0; at < records.length; at += batchSize) await this.#delivery.deliver(records.slice(at, at + batchSize))
+    for (let at = 0; at < records.length; at += batchSize)
+      await this.#delivery.deliver(records.slice(at, at + batchSize), () => records.slice(at + batchSize))
   }
 
   /** `start` with a deadline. */

@@ -6,9 +6,11 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { Delivery } from '../../../../src/connector/run/delivery.ts'
+import { Lane } from '../../../../src/connector/run/lane.ts'
 import { LogProgress } from '../../../../src/connector/run/log-progress.ts'
 import { Standing } from '../../../../src/connector/run/standing.ts'
 import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
+import { RecordError } from '../../../../src/connector/sink/record-error.ts'
 import type { SinkRecord, WriteOutcome } from '../../../../src/connector/sink/sink.ts'
 import { HandClock } from '../../hand-clock.ts'
 
@@ -180,4 +182,102 @@ it('a target that refuses everything has the connector wait after a hundred dead
   await delivered
   assert.equal(letters.length, 150)
   assert.equal(finished.length, 150)
+})
+
+const SUSPECT: WriteOutcome = { kind: 'suspect', reason: 'error 500' }
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
+
+/** A lane with `count` queued records, in front of a target that gives an unknown error when `fails`. */
+function laneWith(count: number, batchSize: number, fails: (values: readonly number[]) => boolean, waitMs = 0) {
+  const stored: number[] = []
+  const parts = setUp((records) => {
+    const values = records.map(({ payload }) => Number(payload))
+    if (fails(values)) return SUSPECT
+    stored.push(...values)
+    return { kind: 'done' }
+  })
+  const lane = new Lane(parts.clock, parts.delivery, { records: batchSize, bytes: 2 ** 20, waitMs })
+  for (const record of recordsOf(count)) lane.push(record)
+  const run = async (seconds: number): Promise<void> => {
+    lane.review()
+    for (let second = 0; second < seconds && parts.finished.length < count; second++) {
+      await settled()
+      parts.clock.pass(1000)
+    }
+    await settled()
+  }
+  return { ...parts, lane, stored, run }
+}
+
+for (const batchSize of [1, 500]) {
+  for (const [what, count, isPoison] of [
+    ['the first of two records', 2, (value: number) => value === 0],
+    ['every tenth record', 300, (value: number) => value % 10 === 3],
+    ['a run of 40 records', 60, (value: number) => value >= 5 && value < 45],
+    ['all records but the last', 20, (value: number) => value < 19],
+  ] as const)
+    it(`poison in ${what} is isolated and the rest arrives once, in order (batches of ${batchSize})`, async () => {
+      const { run, stored, letters, finished, standing } = laneWith(count, batchSize, (values) => values.some(isPoison))
+      await run(60)
+      assert.deepEqual(
+        stored,
+        numbers(count).filter((value) => !isPoison(value)),
+      )
+      assert.deepEqual(
+        letters,
+        numbers(count)
+          .filter(isPoison)
+          .map((value) => `${value}: error 500`),
+      )
+      assert.deepEqual([finished.length, standing.trouble], [count, undefined])
+    })
+
+  it(`an hour of unknown errors makes no dead letter (batches of ${batchSize})`, async () => {
+    let isDown = true
+    const { run, stored, letters, standing } = laneWith(50, batchSize, () => isDown)
+    await run(3600)
+    assert.equal(standing.trouble, 'retrying')
+    isDown = false
+    await run(61)
+    assert.deepEqual([stored, letters], [numbers(50), []])
+  })
+}
+
+it('whichever write an outage ends with, the last copies of the records are in order', async () => {
+  for (const failures of numbers(40)) {
+    let left = failures
+    const { run, stored, letters } = laneWith(6, 4, () => left-- > 0)
+    await run(600)
+    assert.deepEqual([stored.slice(-6), letters], [numbers(6), []])
+  }
+})
+
+it('a target that fails at random makes no dead letter', async () => {
+  for (const percent of [20, 50, 80]) {
+    let seed = percent
+    const { run, letters, finished } = laneWith(200, 1, () => {
+      seed = (seed * 48_271) % 2_147_483_647
+      return seed % 100 < percent
+    })
+    await run(20_000)
+    assert.deepEqual([finished.length, letters], [200, []])
+  }
+})
+
+it('records that cannot be encoded never block the connector', async () => {
+  const { delivery, letters, standing } = setUp(() => new RecordError('no such field'))
+  await delivery.deliver(recordsOf(150))
+  assert.deepEqual([letters.length, standing.trouble], [150, undefined])
+})
+
+it('records left over from a write wait for the batch time, unless the buffer is full', async () => {
+  const { run, writes, lane } = laneWith(4, 3, () => false, 5000)
+  await run(4)
+  assert.deepEqual(writes, ['0 1 2'])
+  await run(1)
+  assert.deepEqual(writes, ['0 1 2', '3'])
+  for (const record of recordsOf(1)) lane.push(record)
+  lane.review(true)
+  await settled()
+  assert.equal(writes.at(-1), '0')
 })
