@@ -24,7 +24,7 @@ const OF_OPERATOR: ReadonlyMap<string, string> = new Map([
   ['SignatureDoesNotMatch', 'secret_key is not that of access_key, or a proxy changes the request'],
   ['ExpiredToken', 'session_token has expired'],
   ['InvalidToken', 'session_token is not that of access_key'],
-  ['AccessDenied', 'the key needs the permission PutObject, and for an archive also GetObject, DeleteObject and ListBucket'],
+  ['AccessDenied', 'the key needs the rights PutObject, and for an archive also GetObject, DeleteObject and ListBucket'],
   ['InvalidObjectState', 'the object was moved to a storage class that cannot be read at once, such as Glacier'],
 ])
 
