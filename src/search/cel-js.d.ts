@@ -1,16 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
-// The part of @marcbachmann/cel-js 8.0.0 that expression.ts uses, for working trees that were installed before the package was needed.
+// The part of @marcbachmann/cel-js 8.0.0 that this layer uses, including the internals that cel-program.ts wraps.
 
 declare module '@marcbachmann/cel-js' {
   export interface ASTNode {
     readonly op: string
     readonly args: unknown
+    /** `alternate` is the expansion of a macro. */
+    readonly meta: { readonly alternate?: ASTNode }
+    /** Set by the type check. */
+    handle?: Handler
+    evaluate(evaluator: Evaluator, node: ASTNode, context: unknown): unknown
+  }
+
+  /** Takes the evaluated operands of a node first; those of a call as one array. */
+  export type Handler = (...operands: unknown[]) => unknown
+
+  export interface Evaluator {
+    run(node: ASTNode, context: unknown): unknown
+    /** Returns the error instead of throwing it. */
+    tryEval(node: ASTNode, context: unknown): unknown
+    debugType(value: unknown): unknown
   }
 
   export interface Compiled {
     (context: object): unknown
     readonly ast: ASTNode
-    check(): { readonly valid: boolean; readonly error?: Error }
+    check(): { readonly valid: boolean; readonly type?: string; readonly error?: Error }
   }
 
   export class Environment {

@@ -6,9 +6,11 @@ import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import { LinearRegex } from '#base/text/linear-regex'
-import { withDoubles } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
+import { ARITHMETIC, timestampOf, truncated } from './cel-numbers.ts'
+import { CelProgram, calledBy, nodesIn } from './cel-program.ts'
+import { WorkBudget } from './work-budget.ts'
 
 /** A message. Only the members that an expression needs are read. */
 export interface ExpressionInput {
@@ -23,9 +25,25 @@ export interface ExpressionInput {
   readonly retain: boolean
 }
 
+/** Why an expression has no value for a message. */
+export class ExpressionFailure {
+  readonly reason: string
+  /** The work budget ran out; the message itself may well fit the expression. */
+  readonly isLimit: boolean
+
+  constructor(reason: string, isLimit: boolean) {
+    this.reason = reason
+    this.isLimit = isLimit
+  }
+}
+
 export interface Expression {
-  /** Undefined when the message lacks something that the expression needs. */
-  (message: ExpressionInput): unknown
+  /** A Value, a Buffer or an ExpressionFailure. Undefined when a member that the expression needs is missing or null. */
+  (message: ExpressionInput, budget?: WorkBudget): unknown
+  /** The CEL type of the result; 'dyn' when it depends on the message. */
+  readonly type: string
+  /** Why the expression, although well-typed, can never work. */
+  readonly defects: readonly string[]
   /** Names that stand in it. */
   readonly variables: ReadonlySet<string>
 }
@@ -39,7 +57,7 @@ const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
 const VARIABLES: readonly (readonly [name: string, type: string, read: (message: ExpressionInput) => unknown])[] = [
   ['id', 'string', ({ id }) => id],
   ['topic', 'string', ({ topic }) => topic],
-  ['payload', 'dyn', (message) => withDoubles(message.json) ?? payloadOf(message)],
+  ['payload', 'dyn', (message) => message.json ?? payloadOf(message)],
   ['properties', 'map', ({ properties }) => Object.fromEntries(properties.userProperties ?? [])],
   ['timestamp', 'double', ({ timeMs }) => timeMs],
   ['qos', 'int', ({ qos }) => BigInt(qos)],
@@ -58,71 +76,90 @@ const COPIES_MAX = 16
 /** A literal is short beside the largest payload, but it can be doubled as well. */
 const LITERAL_COPIES = 0.01
 const PATTERNS_MAX = 100
-/** Characters that like() looks at; a longer text is not like anything. */
-const TEXT_MAX = 10_000
+const PATTERN_COMPILE_STEPS = 200_000
 
 /** Rejects with configInvalid when `text` is none, and with platformUnsupported without the package. */
 export async function compileExpression(text: string, { isFrugal = false }: ExpressionOptions = {}): Promise<Expression> {
   const { Environment } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
   const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
+  const patterns = new Map<string, LinearRegex>()
+  environment.registerFunction('string.like(string): bool', (value: string, pattern: string) => like(value, pattern, patterns, program.budget))
   let compiled: Compiled
   try {
     compiled = environment.parse(text)
     const { valid, error } = compiled.check()
     if (!valid) throw error ?? new Error('it is no expression')
   } catch (error) {
-    throw refusal(text, messageOf(error).split('\n', 1)[0] ?? '')
+    throw refusal(text, summaryOf(error))
   }
   refuseCostly(compiled.ast, text, false)
   if (isFrugal) copiesIn(compiled.ast, text)
   const variables = new Set(namesIn(compiled.ast))
   const needed = VARIABLES.filter(([name]) => variables.has(name))
-  const evaluate = (message: ExpressionInput): unknown => {
+  const defects = literalDefects(compiled.ast, environment, patterns)
+  const program: CelProgram = new CelProgram(compiled)
+  const evaluate = (message: ExpressionInput, budget = new WorkBudget()): unknown => {
     try {
       const context: Record<string, unknown> = {}
       for (const [name, , read] of needed) context[name] = read(message)
-      return plainOf(compiled(context))
-    } catch {
-      return undefined
+      return program.run(context, budget)
+    } catch (error) {
+      return new ExpressionFailure(summaryOf(error), budget.isExhausted)
     }
   }
-  return Object.assign(evaluate, { variables })
+  return Object.assign(evaluate, { variables, defects, type: compiled.check().type ?? 'dyn' })
 }
 
+/** Declares the variables, and the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
 function prepare(environment: Environment): Environment {
   for (const [name, type] of VARIABLES) environment.registerVariable(name, type)
-  // Numbers of JSON are doubles, and people write payload.temp * 2.
-  const operators: Readonly<Record<string, (a: number, b: number) => number>> = {
-    '+': (a, b) => a + b,
-    '-': (a, b) => a - b,
-    '*': (a, b) => a * b,
-    '/': (a, b) => a / b,
+  for (const [sign, calculate] of Object.entries(ARITHMETIC)) {
+    environment.registerOperator(`double ${sign} int`, calculate).registerOperator(`int ${sign} double`, calculate)
+    if (sign === '%') environment.registerOperator('double % double', calculate)
   }
-  for (const [sign, calculate] of Object.entries(operators)) {
-    const handle = (a: number | bigint, b: number | bigint): number => calculate(Number(a), Number(b))
-    environment.registerOperator(`double ${sign} int`, handle).registerOperator(`int ${sign} double`, handle)
-  }
-  const patterns = new Map<string, LinearRegex>()
-  return environment.registerFunction('string.like(string): bool', (value: string, pattern: string) => {
-    let regex = patterns.get(pattern)
-    if (regex === undefined) {
-      if (patterns.size >= PATTERNS_MAX) patterns.clear()
-      regex = LinearRegex.compile(pattern)
-      if (regex === undefined) throw new Error(`'${pattern}' is no pattern`)
-      patterns.set(pattern, regex)
-    }
-    return value.length <= TEXT_MAX && regex.match(value) !== undefined
-  })
+  return environment
+    .registerFunction('timestamp(double): google.protobuf.Timestamp', timestampOf)
+    .registerFunction('int(uint): int', truncated)
+    .registerFunction('int(google.protobuf.Timestamp): int', (date: Date) => BigInt(Math.floor(date.getTime() / 1000)))
+    .registerFunction('string(google.protobuf.Timestamp): string', (date: Date) => date.toISOString())
 }
 
-/** The nodes among the arguments of a node, which may stand in lists. */
-function nodesIn(args: unknown): readonly ASTNode[] {
-  if (Array.isArray(args)) return args.flatMap(nodesIn)
-  return typeof args === 'object' && args !== null && 'op' in args ? [args as ASTNode] : []
+function like(value: string, pattern: string, patterns: Map<string, LinearRegex>, budget: WorkBudget): boolean {
+  let regex = patterns.get(pattern)
+  if (regex === undefined) {
+    budget.charge(PATTERN_COMPILE_STEPS + pattern.length)
+    regex = compilePattern(pattern)
+    if (patterns.size < PATTERNS_MAX) patterns.set(pattern, regex)
+  }
+  budget.charge((regex.size * (value.length + 1)) / 2)
+  return regex.match(value) !== undefined
 }
 
-/** Name of the function that a node calls. */
-const calledBy = ({ op, args }: ASTNode): unknown => ((op === 'rcall' || op === 'call') && Array.isArray(args) ? args[0] : undefined)
+function compilePattern(pattern: string): LinearRegex {
+  const regex = LinearRegex.compile(pattern)
+  if (regex === undefined) throw new SyntaxError(`'${pattern}' is not a supported regular expression`)
+  return regex
+}
+
+/** Finds literal patterns, time zones, durations and timestamps that are invalid. Adds the valid patterns to `patterns`. */
+function literalDefects(node: ASTNode, environment: Environment, patterns: Map<string, LinearRegex>): string[] {
+  const operands = nodesIn(node.args)
+  const defects = operands.flatMap((operand) => literalDefects(operand, environment, patterns))
+  const [name, last] = [calledBy(node), operands.at(-1)]
+  if ((node.op === '/' || node.op === '%') && last?.op === 'value' && Number(last.args) === 0) defects.push('division by zero')
+  if (name === undefined || last?.op !== 'value' || typeof last.args !== 'string') return defects
+  try {
+    if (name === 'like') patterns.set(last.args, compilePattern(last.args))
+    else if (name.startsWith('get')) environment.parse(`timestamp(0).${name}(topic)`)({ topic: last.args })
+    else if (node.op === 'call' && last.args.length <= 64) environment.parse(`${name}(topic)`)({ topic: last.args })
+  } catch (error) {
+    defects.push(summaryOf(error))
+  }
+  return defects
+}
+
+/** cel-js quotes the expression after the first line, and may quote a whole payload in it. */
+const summaryOf = (error: unknown): string => messageOf(error).slice(0, 200).split('\n', 1)[0] ?? ''
 
 const namesIn = ({ op, args }: ASTNode): readonly string[] => (op === 'id' ? [String(args)] : nodesIn(args).flatMap(namesIn))
 
@@ -145,13 +182,4 @@ function copiesIn(node: ASTNode, text: string): number {
   const copies = node.op === 'id' ? 1 : DOUBLING.includes(name) ? 2 * held : held
   if (copies > COPIES_MAX) throw refusal(text, `a search can't put more than ${COPIES_MAX} values of a message together`)
   return copies
-}
-
-/** As JSON has it. */
-function plainOf(value: unknown): unknown {
-  if (typeof value === 'bigint') return Number(value)
-  if (Array.isArray(value)) return value.map(plainOf)
-  if (value instanceof Map) return Object.fromEntries([...value].map(([name, member]) => [String(name), plainOf(member)]))
-  if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, plainOf(member)]))
 }

@@ -2,7 +2,8 @@
 // Runs in the thread of searches: parses payloads, evaluates expressions, and adds up values.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { parseJson } from '#base/text/json'
+import { valueOrUndefined } from '#base/value/json'
+import { isExactNumber } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Mistake } from '#contract/client/search-client'
 import { batchLengthOf, RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -39,8 +40,8 @@ export class Sieve {
 
   async #mistakeIn(part: 'where' | 'value', criteria: Criteria): Promise<Mistake | undefined> {
     try {
-      await this.#compile(criteria[part])
-      return undefined
+      const message = (await this.#compile(criteria[part]))?.defects[0]
+      return message === undefined ? undefined : { mistakeIn: part, message }
     } catch (error) {
       if (!isPlatformError(error, ERROR_CODES.configInvalid)) throw error
       return { mistakeIn: part, message: error.message }
@@ -96,7 +97,7 @@ export class Sieve {
         const isReadable = !readsPayload || message.record.end - message.record.payloadStart <= PAYLOAD_BYTES_MAX
         const verdict = isReadable ? where === undefined || where(message) : undefined
         if (verdict === false) continue
-        const value = verdict !== true ? undefined : measure === undefined ? 0 : measure(message)
+        const value = verdict !== true ? undefined : measure === undefined ? 0 : measured(measure(message))
         if (typeof value === 'number' && Number.isFinite(value)) take(message, value)
         else tally.skipped++
       }
@@ -115,6 +116,9 @@ export class Sieve {
     return expression
   }
 }
+
+/** Series are aggregated as doubles. */
+const measured = (value: unknown): unknown => (isExactNumber(value) ? Number(value.text) : value)
 
 function* batchesIn({ buffer, byteOffset, length }: Uint8Array): Generator<RecordBatch, void> {
   for (let rest = Buffer.from(buffer, byteOffset, length); rest.length > 0; ) {
@@ -159,7 +163,7 @@ class CurrentMessage implements ExpressionInput {
   }
 
   get json(): unknown {
-    if (this.#json === UNPARSED) this.#json = parseJson(this.payload)
+    if (this.#json === UNPARSED) this.#json = valueOrUndefined(this.payload)
     return this.#json
   }
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and writes users' JSON without changing a number.
-import { parse } from 'lossless-json'
+import { isNumber, parse } from 'lossless-json'
 import { messageOf } from '../error.ts'
-import { ExactNumber, isExactNumber, isValueObject, type Value } from './value.ts'
+import { JsonScan, parseNumber } from './json-scan.ts'
+import { isExactNumber, isValueObject, type Value } from './value.ts'
 
 /** Valid JSON text, which `stringifyValue` embeds verbatim. */
 export class RawJson {
@@ -13,22 +14,20 @@ export class RawJson {
   }
 }
 
-const DEPTH_MAX = 256
-const NUMBER = /[-+.\deE]+/y
-/** Common numbers that a double certainly writes back unchanged: at most 15 digits, no trailing zero in the fraction, no exponent. */
-const PLAIN_NUMBER = /(?:0|-?[1-9]\d{0,14}|-?\d{1,9}\.\d{0,5}[1-9])(?![-+.\deE])/y
+/** lossless-json builds strings by the character, which takes some 30 bytes of heap for each. */
+const LIBRARY_LENGTH_MAX = 64 * 1024
 
 /** Tolerates a byte order mark, padding and trailing NULs. Of duplicate keys the last one wins. */
 export function parseValue(input: Buffer | string): { readonly value: Value } | { readonly error: string; readonly isLimit?: true } {
   const decoded = input.toString()
   if (typeof input !== 'string' && decoded.includes('\ufffd') && !input.equals(Buffer.from(decoded))) return { error: 'not valid UTF-8' }
   const text = trimJson(decoded)
-  const kind = scan(text)
-  if (kind === 'deep') return { error: `nested more than ${DEPTH_MAX} levels deep`, isLimit: true }
+  const scan = new JsonScan(text)
+  if (scan.exceeded !== undefined) return { error: scan.exceeded, isLimit: true }
   try {
-    const value: unknown =
-      kind === 'plain' ? JSON.parse(text) : parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue })
-    return { value: value as Value }
+    if (scan.exactNumbers.length === 0) return { value: JSON.parse(text) as Value }
+    if (text.length > LIBRARY_LENGTH_MAX) return { value: parseLarge(text, scan) }
+    return { value: parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue }) as Value }
   } catch (error) {
     return { error: messageOf(error) }
   }
@@ -43,7 +42,7 @@ export function valueOrUndefined(input: Buffer | string): Value | undefined {
 /** The document without what `parseValue` tolerates around it. */
 export function trimJson(text: string): string {
   let end = text.length
-  while (end > 0 && '\0 \t\r\n'.includes(text.charAt(end - 1))) end--
+  while (end > 0 && isPadding(text.charCodeAt(end - 1))) end--
   return text.slice(0, end).replace(/^\ufeff?[ \t\r\n]*/, '')
 }
 
@@ -51,44 +50,36 @@ export function trimJson(text: string): string {
 export function stringifyValue(value: unknown): string {
   if (isExactNumber(value) || value instanceof RawJson) return value.text
   if (typeof value === 'bigint') return String(value)
-  if (Array.isArray(value)) return `[${value.map(stringifyValue).join()}]`
-  if (!isValueObject(value)) return JSON.stringify(value) ?? 'null'
-  const members = Object.entries(value).filter(([, member]) => member !== undefined)
-  return `{${members.map(([key, member]) => `${JSON.stringify(key)}:${stringifyValue(member)}`).join()}}`
-}
-
-function parseNumber(text: string): number | ExactNumber {
-  const number = Number(text)
-  return Math.abs(number) <= Number.MAX_SAFE_INTEGER && String(number) === text ? number : new ExactNumber(text)
-}
-
-/** 'plain' when the much faster JSON.parse would lose nothing. Does not validate. */
-function scan(text: string): 'plain' | 'exact' | 'deep' {
-  let depth = 0
-  let isPlain = true
-  for (let at = 0; at < text.length; ) {
-    const start = at++
-    const character = text[start]
-    if (character === '"') at = endOfString(text, at)
-    else if (character === '[' || character === '{') depth++
-    else if (character === ']' || character === '}') depth--
-    else if (isPlain && (character === '-' || isDigit(text, start))) {
-      PLAIN_NUMBER.lastIndex = NUMBER.lastIndex = start
-      if (PLAIN_NUMBER.test(text)) at = PLAIN_NUMBER.lastIndex
-      else if (NUMBER.test(text)) {
-        at = NUMBER.lastIndex
-        isPlain = typeof parseNumber(text.slice(start, at)) === 'number'
-      }
-    }
-    if (depth > DEPTH_MAX) return 'deep'
+  // Concatenation, since join() would copy a large string once per level of nesting.
+  let text = ''
+  if (Array.isArray(value)) {
+    if (value.every((item) => typeof item !== 'object' && typeof item !== 'bigint')) return JSON.stringify(value)
+    for (const item of value) text += (text === '' ? '' : ',') + stringifyValue(item)
+    return `[${text}]`
   }
-  return isPlain ? 'plain' : 'exact'
+  if (!isValueObject(value)) return JSON.stringify(value) ?? 'null'
+  for (const key of Object.keys(value))
+    if (value[key] !== undefined) text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${stringifyValue(value[key])}`
+  return `{${text}}`
 }
 
-const isDigit = (text: string, at: number): boolean => text.charCodeAt(at) >= 0x30 && text.charCodeAt(at) <= 0x39
+const isPadding = (code: number): boolean => code === 0 || code === 0x20 || code === 0x09 || code === 0x0a || code === 0x0d
 
-function endOfString(text: string, from: number): number {
-  let at = from
-  while (at < text.length && text[at] !== '"') at += text[at] === '\\' ? 2 : 1
-  return at + 1
+/** Parses natively, with the n-th exact number replaced by n * 10^16. No other number is that large, or it would be an exact one. */
+function parseLarge(text: string, { exactNumbers, offsets }: JsonScan): Value {
+  let marked = ''
+  let end = 0
+  for (const [index, number] of exactNumbers.entries()) {
+    const offset = offsets[index] as number
+    if (!isNumber(number.text)) throw new SyntaxError(`Invalid number at position ${offset}`)
+    marked += `${text.slice(end, offset)}${index + 1}e16`
+    end = offset + number.text.length
+  }
+  const restore = (value: unknown): unknown => {
+    if (typeof value === 'number' && value >= 1e16) return exactNumbers[Math.round(value / 1e16) - 1]
+    if (Array.isArray(value)) return value.map(restore)
+    if (isValueObject(value)) for (const key of Object.keys(value)) (value as Record<string, unknown>)[key] = restore(value[key])
+    return value
+  }
+  return restore(JSON.parse(marked + text.slice(end))) as Value
 }

@@ -2,6 +2,10 @@
 // Records that a sink cannot encode exactly. They become dead letters without being sent.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { payloadOf } from '#contract/record/payload'
+import { DEPTH_MAX, JsonScan } from '#base/value/json-scan'
+import { parseValue, trimJson } from '#base/value/json'
+import type { Value } from '#base/value/value'
 import type { Refusal, SinkRecord } from './sink.ts'
 
 /** The message is the dead letter's reason. */
@@ -9,6 +13,21 @@ export class RecordError extends PlatformError {
   constructor(message: string) {
     super(ERROR_CODES.invalid, message)
   }
+}
+
+/** The payload as JSON. Throws a RecordError that says why it is not. */
+export function requireJson({ json, payload }: SinkRecord): Value {
+  if (json !== undefined) return json
+  const parsed = parseValue(payload)
+  if ('error' in parsed) throw new RecordError(`the payload cannot be read as JSON: ${parsed.error}`)
+  return parsed.value
+}
+
+/** Throws a RecordError when only a limit kept the payload from being parsed, so that JSON is never silently treated as text. */
+export function requireWithinLimits({ json, payload }: SinkRecord): void {
+  if (json !== undefined || payload.length <= DEPTH_MAX) return
+  const { exceeded } = new JsonScan(trimJson(payload.toString()))
+  if (exceeded !== undefined && typeof payloadOf({ payload }) === 'string') throw new RecordError(`the payload cannot be read as JSON: ${exceeded}`)
 }
 
 export interface Encoded<T> {

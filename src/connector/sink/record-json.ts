@@ -5,10 +5,12 @@
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { RawJson, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
+import { requireWithinLimits } from './record-error.ts'
 import type { SinkRecord } from './sink.ts'
 
 /** The payload stands in it as JSON when it is JSON, as text when it is text, else in base64. */
 export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>> {
+  requireWithinLimits(record)
   const { id, topic, timeMs, qos, retain, json, properties, fields } = record
   const payload = json === undefined ? payloadOf(record) : json
   return {

@@ -2,14 +2,15 @@
 // Texts with places for values of a record: 'https://example.org/rooms/${payload.room}'. A template never writes a value itself: each sink says how a value becomes part
 // of its text, so that nothing in a message can change a statement, an address or a command.
 //
-//   place := '${' name ('.' key)* '}'       name: one of NAMES; a key is the name of a member, or an index from 0
+//   place := '${' name ('.' key | '[' index ']' | '["' key '"]')* '}' name: one of NAMES; a key is the name of a member, or an index from 0
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { stringifyValue } from '#base/value/json'
-import { isExactNumber } from '#base/value/value'
+import { isValueObject } from '#base/value/value'
 import { payloadOf } from '#contract/record/payload'
+import { RecordError, requireJson } from './record-error.ts'
 import type { SinkRecord } from './sink.ts'
 
 /** What a place can begin with. */
@@ -35,6 +36,9 @@ export interface Template {
 }
 
 const PLACE = /\$\{([^{}]*)\}/g
+const SEGMENT = /\[(?:(\d+)|"([^"]*)"|'([^']*)')\]|(?:^|\.)([^.[]*)/gy
+/** How much longer than twice its payload the text for one record may grow. */
+const GROWTH_MAX = 1024 * 1024
 
 /** Throws configInvalid when a place names nothing. */
 export function parseTemplate(text: string): Template {
@@ -42,7 +46,7 @@ export function parseTemplate(text: string): Template {
   const places: Place[] = []
   let end = 0
   for (const found of text.matchAll(PLACE)) {
-    const [name = '', ...keys] = (found[1] as string).trim().split('.')
+    const [name = '', ...keys] = pathOf((found[1] as string).trim())
     if (!Object.hasOwn(NAMES, name) || keys.includes('')) {
       const known = Object.keys(NAMES).join(', ')
       throw new PlatformError(ERROR_CODES.configInvalid, `${found[0]} stands for nothing: a place begins with one of ${known}`)
@@ -55,6 +59,13 @@ export function parseTemplate(text: string): Template {
   return { texts, places }
 }
 
+/** Brackets that hold neither an index nor a quoted key are part of a key, as in `power[kW]`. */
+function pathOf(text: string): string[] {
+  const segments = [...text.matchAll(SEGMENT)]
+  if (segments.map(([whole]) => whole).join('') !== text) return text.split('.')
+  return segments.map(([, index, double, single, plain]) => index ?? double ?? single ?? plain ?? '')
+}
+
 /** For schemas of sinks: a text that is parsed as a template. */
 export const TEMPLATE = z.string().transform((text, check): Template => {
   try {
@@ -65,7 +76,7 @@ export const TEMPLATE = z.string().transform((text, check): Template => {
   }
 })
 
-/** What a place stands for in a record; undefined when the record has no such thing. */
+/** What a place stands for in a record; undefined when the record has no such thing. Throws a RecordError for a member of a payload that is not JSON. */
 export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
   switch (name) {
     case 'id':
@@ -73,7 +84,7 @@ export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
     case 'topic':
       return keys.length === 0 ? record.topic : memberAt(record.topic.split('/'), keys)
     case 'payload':
-      return keys.length === 0 ? payloadOf(record) : memberAt(record.json, keys)
+      return keys.length === 0 ? payloadOf(record) : memberAt(requireJson(record), keys)
     case 'time':
       return formatRfc3339(record.timeMs)
     case 'timestamp':
@@ -92,7 +103,10 @@ export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
 /** The template with each value as `write` gives it. */
 export function fillTemplate({ texts, places }: Template, record: SinkRecord, write: (value: unknown, place: Place) => string): string {
   let text = texts[0] as string
-  for (const [at, place] of places.entries()) text += write(valueAt(place, record), place) + (texts[at + 1] as string)
+  for (const [at, place] of places.entries()) {
+    if (text.length > GROWTH_MAX + 2 * record.payload.length) throw new RecordError('the template exceeds the limit of twice the payload plus 1 MiB')
+    text += write(valueAt(place, record), place) + (texts[at + 1] as string)
+  }
   return text
 }
 
@@ -113,8 +127,12 @@ export const placeName = (place: Place): string => `\${${place.join('.')}}`
 
 function memberAt(value: unknown, keys: readonly string[]): unknown {
   let found = value
-  for (const key of keys) {
-    if (typeof found !== 'object' || found === null || isExactNumber(found) || !Object.hasOwn(found, key)) return undefined
+  for (let at = 0; at < keys.length; at++) {
+    if (!Array.isArray(found) && !isValueObject(found)) return undefined
+    let key = keys[at] as string
+    // PLC gateways send flat keys such as "r[0]".
+    while (!Object.hasOwn(found, key) && at + 1 < keys.length && key.length < 256) key += `[${keys[++at]}]`
+    if (!Object.hasOwn(found, key)) return undefined
     found = (found as Readonly<Record<string, unknown>>)[key]
   }
   return found

@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs a checked cel-js program on exact values and within a work budget.
+//
+// cel-js has neither a cost limit nor a way to replace built-in overloads, so this file wraps its evaluator and the handlers of its syntax nodes. Those are
+// internals of the pinned version (cel-js.d.ts); the tests of expressions fail when an upgrade changes them.
+import type { ASTNode, Compiled, Evaluator, Handler } from '@marcbachmann/cel-js'
+import { parseValue } from '#base/value/json'
+import { type Numeric, plainDecimal } from '#base/value/number'
+import { isExactNumber, isValueObject } from '#base/value/value'
+import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, operandOf, timestampOf, truncated } from './cel-numbers.ts'
+import { lengthOf, WorkBudget } from './work-budget.ts'
+
+/** An error that `||`, `exists` and the like absorb has still captured a stack and quoted the expression. */
+const ERROR_STEPS = 2000
+const NUMBER_STEPS = 4
+/** Thrown for an absent member or a null operand. Shared, since many messages lack a member and a stack trace is expensive. */
+const MISSING = new Error('no such value')
+const MISSING_STEPS = 100
+
+export class CelProgram {
+  /** The budget of the evaluation in progress. */
+  budget = new WorkBudget()
+  readonly #compiled: Compiled
+
+  constructor(compiled: Compiled) {
+    this.#compiled = compiled
+    const { ast } = compiled
+    this.#wrapHandlers(ast)
+    const { evaluate } = ast
+    // The evaluator is reachable only as an argument. The first evaluation replaces this hook.
+    ast.evaluate = (evaluator, node, context) => {
+      this.#wrapEvaluator(evaluator)
+      return evaluate.call(ast, evaluator, node, context)
+    }
+  }
+
+  /** A Value or a Buffer; undefined when a member is missing. Throws for any other error. */
+  run(variables: object, budget: WorkBudget): unknown {
+    this.budget = budget
+    try {
+      const result = this.#compiled(variables)
+      return result instanceof Uint8Array ? Buffer.from(budget.copy(result, libraryScalar) as Uint8Array) : budget.copy(result, resultScalar)
+    } catch (error) {
+      const { code } = error as { readonly code?: string }
+      if (error === MISSING || code === 'no_such_key' || code === 'index_out_of_bounds') return undefined
+      throw error
+    }
+  }
+
+  #wrapEvaluator(evaluator: Evaluator): void {
+    const { tryEval, debugType } = evaluator
+    evaluator.run = (node, context) => {
+      this.budget.charge(1)
+      return node.evaluate(evaluator, node, context)
+    }
+    evaluator.tryEval = (node, context) => {
+      const result = tryEval.call(evaluator, node, context)
+      if (result instanceof Error) this.budget.charge(result === MISSING ? MISSING_STEPS : ERROR_STEPS)
+      return result
+    }
+    // cel-js tells types by `constructor`, which a payload may have as a key.
+    evaluator.debugType = (value) => debugType.call(evaluator, isExactNumber(value) ? 0 : isValueObject(value) ? {} : value)
+  }
+
+  #wrapHandlers(node: ASTNode): void {
+    for (const inner of nodesIn(node.args)) this.#wrapHandlers(inner)
+    const target = node.meta.alternate ?? node
+    if (target.handle !== undefined) target.handle = this.#handlerOf(target, target.handle)
+  }
+
+  #handlerOf(node: ASTNode, builtIn: Handler): Handler {
+    const { op } = node
+    const name = calledBy(node)
+    if (name !== undefined) return (args, ...rest) => this.#call(name, args as unknown[], (converted) => builtIn(converted, ...rest))
+    if (op === '.' || op === '[]') return (container, key) => this.#member(container, key)
+    if (op === '!_' || op === '-_' || op === '?:')
+      return (value, ...rest) => {
+        if (value === null) throw MISSING
+        const converted = this.budget.copy(value, libraryScalar)
+        return op === '-_' && isExactNumber(value) ? negated(value) : builtIn(converted, ...rest)
+      }
+    if (op === 'comprehension') return (range, ...rest) => builtIn(this.#items(range), ...rest)
+    return (left, right, ...rest) => {
+      const result = this.#binary(op, left, right)
+      return result ?? builtIn(this.budget.copy(left, libraryScalar), this.budget.copy(right, libraryScalar), ...rest)
+    }
+  }
+
+  #items(range: unknown): unknown {
+    if (range === null) throw MISSING
+    if (Array.isArray(range)) return range
+    if (!isValueObject(range)) throw new TypeError('expected a list or a map')
+    const keys = Object.keys(range)
+    this.budget.charge(8 * keys.length)
+    return keys
+  }
+
+  #member(container: unknown, key: unknown): unknown {
+    const found = this.#lookUp(container, key)
+    if (found === undefined) throw MISSING
+    return found
+  }
+
+  #lookUp(container: unknown, key: unknown): unknown {
+    this.budget.charge(lengthOf(key) / 32)
+    const index = libraryScalar(unboxed(key))
+    if (Array.isArray(container)) return isNumeric(index) ? container[Number(index)] : undefined
+    if (typeof index === 'object' || !isValueObject(container)) return undefined
+    return Object.hasOwn(container, String(index)) ? container[String(index)] : undefined
+  }
+
+  /** Undefined leaves the operation to cel-js. */
+  #binary(op: string, left: unknown, right: unknown): unknown {
+    if (op === 'in') return this.#contains(right, unboxed(left))
+    if (left === null || right === null) {
+      if (op !== '==' && op !== '!=') throw MISSING
+      return (left === right) === (op === '==')
+    }
+    if (op === '+' && Array.isArray(left) && Array.isArray(right)) {
+      this.budget.charge(left.length + right.length)
+      return left.concat(right)
+    }
+    const [a, b] = [unboxed(left), unboxed(right)]
+    // Two CEL integers keep their integer division and overflow checks.
+    if (!isNumeric(a) || !isNumeric(b) || (typeof a === 'bigint' && typeof b === 'bigint')) return undefined
+    this.budget.charge(NUMBER_STEPS + lengthOf(a) + lengthOf(b))
+    return (ARITHMETIC[op] ?? COMPARISONS[op])?.(operandOf(a), operandOf(b))
+  }
+
+  #contains(container: unknown, item: unknown): boolean | undefined {
+    if (isValueObject(container)) return this.#lookUp(container, item) !== undefined
+    if (!Array.isArray(container) || !isNumeric(item)) return undefined
+    return container.some((each) => {
+      this.budget.charge(1 + lengthOf(each) + lengthOf(item))
+      const other = unboxed(each)
+      return isNumeric(other) && areEqual(operandOf(item), operandOf(other))
+    })
+  }
+
+  #call(name: string, args: readonly unknown[], builtIn: Handler): unknown {
+    const first = unboxed(args[0])
+    if (name === 'dyn') return args[0]
+    if (name !== 'type' && args.includes(null)) throw MISSING
+    if (name === 'size' && (Array.isArray(first) || isValueObject(first))) return BigInt(lengthOf(this.#items(first)))
+    this.budget.charge(4 * NUMBER_STEPS)
+    this.budget.chargeCall(name, args)
+    if (name === 'json' && first instanceof Uint8Array) {
+      const parsed = parseValue(Buffer.from(first))
+      if ('error' in parsed) throw new SyntaxError(parsed.error)
+      return parsed.value
+    }
+    const converted = isNumeric(first) ? CONVERSIONS[name]?.(first, builtIn) : undefined
+    if (converted !== undefined) return converted
+    if (name === 'type' && isExactNumber(first)) return builtIn([0])
+    return builtIn(args.map((arg, at) => this.budget.copy(at === 0 ? arg : indexOf(arg), libraryScalar)))
+  }
+}
+
+const CONVERSIONS: Readonly<Record<string, (number: Numeric, builtIn: Handler) => unknown>> = {
+  int: truncated,
+  uint: (number, builtIn) => builtIn([typeof number === 'number' ? number : truncated(number)]),
+  double: (number) => Number(number),
+  string: (number) => String(operandOf(number)),
+  timestamp: timestampOf,
+}
+
+/** The nodes among the arguments of a node, which may stand in lists. */
+export function nodesIn(args: unknown): readonly ASTNode[] {
+  if (Array.isArray(args)) return args.flatMap(nodesIn)
+  return typeof args === 'object' && args !== null && 'op' in args ? [args as ASTNode] : []
+}
+
+/** Name of the function that a node calls. */
+export const calledBy = ({ op, args }: ASTNode): string | undefined =>
+  (op === 'rcall' || op === 'call') && Array.isArray(args) ? String(args[0]) : undefined
+
+const libraryScalar = (value: unknown): unknown => (isExactNumber(value) ? operandOf(value) : value)
+
+/** Every numeric parameter of a method is an int, as in `substring(payload.length)`. */
+function indexOf(arg: unknown): unknown {
+  const value = libraryScalar(arg)
+  return typeof value === 'number' && Number.isInteger(value) ? BigInt(value) : arg
+}
+
+/** A CEL uint as a bigint; any other value as it is. */
+function unboxed(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || !('value' in value) || isValueObject(value)) return value
+  return typeof value.value === 'bigint' ? value.value : value
+}
+
+/** Follows CEL's JSON mapping, except that integers stay numbers. */
+function resultScalar(result: unknown): unknown {
+  const value = unboxed(result)
+  if (typeof value === 'bigint') return integerValue(value)
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`the result is ${value}: division by zero or overflow`)
+  if (typeof value !== 'object' || value === null || isExactNumber(value)) return value
+  if (value instanceof Date) return value.toISOString()
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
+  if ('nanos' in value) return `${plainDecimal(Number(value) / 1000)}s`
+  return 'name' in value ? value.name : String(value)
+}
