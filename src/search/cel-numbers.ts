@@ -8,7 +8,8 @@ type Operand = number | bigint
 /** Up to 256 bits. Longer integers are calculated as doubles. */
 const INTEGER = /^(-?\d{1,78})(?:\.0+)?$/
 
-export const isNumeric = (value: unknown): value is Numeric => typeof value === 'number' || typeof value === 'bigint' || isExactNumber(value)
+export const isNumeric = (value: unknown): value is Numeric =>
+  typeof value === 'number' || typeof value === 'bigint' || isExactNumber(value)
 
 /** A bigint for an integer that a double would round, else the nearest double. */
 export function operandOf(number: Numeric): Operand {
@@ -34,11 +35,26 @@ const arithmetic =
   }
 
 export const ARITHMETIC: Readonly<Record<string, (a: Operand, b: Operand) => Numeric>> = {
-  '+': arithmetic((a, b) => a + b, (a, b) => a + b),
-  '-': arithmetic((a, b) => a - b, (a, b) => a - b),
-  '*': arithmetic((a, b) => a * b, (a, b) => a * b),
-  '/': arithmetic((a, b) => a / b, (a, b) => (b !== 0n && a % b === 0n ? a / b : undefined)),
-  '%': arithmetic((a, b) => a % b, (a, b) => (b === 0n ? undefined : a % b)),
+  '+': arithmetic(
+    (a, b) => a + b,
+    (a, b) => a + b,
+  ),
+  '-': arithmetic(
+    (a, b) => a - b,
+    (a, b) => a - b,
+  ),
+  '*': arithmetic(
+    (a, b) => a * b,
+    (a, b) => a * b,
+  ),
+  '/': arithmetic(
+    (a, b) => a / b,
+    (a, b) => (b !== 0n && a % b === 0n ? a / b : undefined),
+  ),
+  '%': arithmetic(
+    (a, b) => a % b,
+    (a, b) => (b === 0n ? undefined : a % b),
+  ),
 }
 
 export const COMPARISONS: Readonly<Record<string, (a: Operand, b: Operand) => boolean>> = {

@@ -39,7 +39,9 @@ export class CelProgram {
     this.budget = budget
     try {
       const result = this.#compiled(variables)
-      return result instanceof Uint8Array ? Buffer.from(budget.copy(result, libraryScalar) as Uint8Array) : budget.copy(result, resultScalar)
+      return result instanceof Uint8Array
+        ? Buffer.from(budget.copy(result, libraryScalar) as Uint8Array)
+        : budget.copy(result, resultScalar)
     } catch (error) {
       const { code } = error as { readonly code?: string }
       if (error === MISSING || code === 'no_such_key' || code === 'index_out_of_bounds') return undefined

@@ -8,7 +8,7 @@ import { loadOptional } from '#base/optional-package'
 import { LinearRegex } from '#base/text/linear-regex'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
-import { ARITHMETIC, timestampOf, truncated } from './cel-numbers.ts'
+import { ARITHMETIC, areEqual, timestampOf, truncated } from './cel-numbers.ts'
 import { CelProgram, calledBy, nodesIn } from './cel-program.ts'
 import { WorkBudget } from './work-budget.ts'
 
@@ -83,7 +83,9 @@ export async function compileExpression(text: string, { isFrugal = false }: Expr
   const { Environment } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
   const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
   const patterns = new Map<string, LinearRegex>()
-  environment.registerFunction('string.like(string): bool', (value: string, pattern: string) => like(value, pattern, patterns, program.budget))
+  environment.registerFunction('string.like(string): bool', (value: string, pattern: string) =>
+    like(value, pattern, patterns, program.budget),
+  )
   let compiled: Compiled
   try {
     compiled = environment.parse(text)
@@ -118,6 +120,7 @@ function prepare(environment: Environment): Environment {
     if (sign === '%') environment.registerOperator('double % double', calculate)
   }
   return environment
+    .registerOperator('double == int', areEqual)
     .registerFunction('timestamp(double): google.protobuf.Timestamp', timestampOf)
     .registerFunction('int(uint): int', truncated)
     .registerFunction('int(google.protobuf.Timestamp): int', (date: Date) => BigInt(Math.floor(date.getTime() / 1000)))

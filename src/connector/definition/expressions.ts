@@ -23,9 +23,14 @@ export async function compileExpressions(where: string | undefined, set: Readonl
   const defects = fields.flatMap(([name, expression]) => expression.defects.map((defect) => `set.${name}: ${defect}`))
   if (condition !== undefined) {
     defects.push(...condition.defects.map((defect) => `where: ${defect}`))
-    if (!['bool', 'dyn'].includes(condition.type)) defects.push(`where: expected a condition, but the result has the type ${condition.type}`)
+    if (!['bool', 'dyn'].includes(condition.type))
+      defects.push(`where: expected a condition, but the result has the type ${condition.type}`)
   }
-  return { accepts: (record) => condition === undefined || holds(condition, record), compute: fields.length === 0 ? undefined : compute, defects }
+  return {
+    accepts: (record) => condition === undefined || holds(condition, record),
+    compute: fields.length === 0 ? undefined : compute,
+    defects,
+  }
 }
 
 function holds(condition: Expression, record: SinkRecord): boolean {

@@ -2,10 +2,10 @@
 // Records that a sink cannot encode exactly. They become dead letters without being sent.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { payloadOf } from '#contract/record/payload'
-import { DEPTH_MAX, JsonScan } from '#base/value/json-scan'
 import { parseValue, trimJson } from '#base/value/json'
+import { DEPTH_MAX, JsonScan } from '#base/value/json-scan'
 import type { Value } from '#base/value/value'
+import { payloadOf } from '#contract/record/payload'
 import type { Refusal, SinkRecord } from './sink.ts'
 
 /** The message is the dead letter's reason. */
@@ -27,7 +27,8 @@ export function requireJson({ json, payload }: SinkRecord): Value {
 export function requireWithinLimits({ json, payload }: SinkRecord): void {
   if (json !== undefined || payload.length <= DEPTH_MAX) return
   const { exceeded } = new JsonScan(trimJson(payload.toString()))
-  if (exceeded !== undefined && typeof payloadOf({ payload }) === 'string') throw new RecordError(`the payload cannot be read as JSON: ${exceeded}`)
+  if (exceeded !== undefined && typeof payloadOf({ payload }) === 'string')
+    throw new RecordError(`the payload cannot be read as JSON: ${exceeded}`)
 }
 
 export interface Encoded<T> {

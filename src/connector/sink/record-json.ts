@@ -4,6 +4,7 @@
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { RawJson, stringifyValue, trimJson } from '#base/value/json'
+import { isWellFormedJson } from '#base/value/json-syntax'
 import { payloadOf } from '#contract/record/payload'
 import { requireWithinLimits } from './record-error.ts'
 import type { SinkRecord } from './sink.ts'
@@ -11,8 +12,10 @@ import type { SinkRecord } from './sink.ts'
 /** The payload stands in it as JSON when it is JSON, as text when it is text, else in base64. */
 export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>> {
   requireWithinLimits(record)
-  const { id, topic, timeMs, qos, retain, json, properties, fields } = record
-  const payload = json === undefined ? payloadOf(record) : json
+  return envelope(record, record.json === undefined ? payloadOf(record) : record.json)
+}
+
+function envelope({ id, topic, timeMs, qos, retain, properties, fields }: SinkRecord, payload: unknown): Readonly<Record<string, unknown>> {
   return {
     id,
     topic,
@@ -27,7 +30,7 @@ export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>
 
 /** `recordJson` in one line. A JSON payload is embedded verbatim but for line breaks, which in valid JSON can only stand between tokens. */
 export function recordJsonText(record: SinkRecord): string {
-  if (record.json === undefined) return stringifyValue(recordJson(record))
-  const payload = new RawJson(trimJson(record.payload.toString()).replaceAll(/[\r\n]+/g, ' '))
-  return stringifyValue({ ...recordJson(record), payload, ...record.fields })
+  const payload = payloadOf(record)
+  const text = typeof payload === 'string' ? trimJson(payload) : ''
+  return stringifyValue(envelope(record, isWellFormedJson(text) ? new RawJson(text.replaceAll(/[\r\n]+/g, ' ')) : payload))
 }

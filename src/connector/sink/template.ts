@@ -104,7 +104,8 @@ export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
 export function fillTemplate({ texts, places }: Template, record: SinkRecord, write: (value: unknown, place: Place) => string): string {
   let text = texts[0] as string
   for (const [at, place] of places.entries()) {
-    if (text.length > GROWTH_MAX + 2 * record.payload.length) throw new RecordError('the template exceeds the limit of twice the payload plus 1 MiB')
+    if (text.length > GROWTH_MAX + 2 * record.payload.length)
+      throw new RecordError('the template exceeds the limit of twice the payload plus 1 MiB')
     text += write(valueAt(place, record), place) + (texts[at + 1] as string)
   }
   return text

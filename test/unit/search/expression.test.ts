@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { compileExpression } from '../../../src/search/expression.ts'
+import { stringifyValue, valueOrUndefined } from '#base/value/json'
+import { compileExpression, ExpressionFailure } from '../../../src/search/expression.ts'
 import { recordOf } from '../connector/sink-record.ts'
 
 const RECORD = recordOf(
@@ -60,4 +61,58 @@ it('a frugal expression makes no value that is many times as large as the messag
   const many = `payload.count in [${Array.from({ length: 200 }, (_, at) => `${at}.0`)}] && payload.list.exists(x, x + payload.count > 5)`
   await compileExpression(Array.from({ length: 25 }, (_, at) => `payload.count == ${at}`).join(' || '), { isFrugal: true })
   assert.equal((await compileExpression(many, { isFrugal: true }))(RECORD), true)
+})
+
+const evaluate = async (text: string, json: string): Promise<unknown> =>
+  (await compileExpression(text))(recordOf('t', json, { json: valueOrUndefined(json) }))
+const DEVICE = `{"ns":1766822400123456789,"eui":18446744073709551615,"t":1766822400,"temp":21.0,"n":7,"tenth":0.10000000000000001,
+  "list":[1.50,9007199254740993],"none":null,"text":"abcdefghi","constructor":"acme","inner":"{\\"a\\":9007199254740993}"}`
+
+it('payload numbers keep their digits and work with every operator and conversion', async () => {
+  const results = {
+    '[payload.temp, -payload.temp, {"a": payload.list}]': '[21.0,-21.0,{"a":[1.50,9007199254740993]}]',
+    'payload.list.filter(x, x > 9007199254740992) + [payload.constructor]': '[9007199254740993,"acme"]',
+    '[payload.ns == 1766822400123456789, payload.ns == 1766822400123456788, payload.eui > 18446744073709551614u]': '[true,false,true]',
+    '[payload.ns + 1, int(payload.ns) / 1000000, payload.t * 1000000001]': '[1766822400123456790,1766822400123,1766822401766822400]',
+    '[payload.n / 2, payload.n % 2, 7 / 2, int(1 + 1.5), payload.temp * 1.5]': '[3.5,1,3,2,31.5]',
+    'payload.n % 2 == 1 && payload.n * 2 == 14 && payload.n + 1 != 7 && payload.n * 0.5 == 3.5': 'true',
+    'payload.temp in [20, 21] && payload.tenth == 0.1 && type(payload.ns) == double && has(payload.temp) && "n" in payload': 'true',
+    'payload.list == [1.5, 9007199254740993] && payload.none == null && payload.text in ["abcdefghi"]': 'true',
+    'double(payload.n) == 7 && payload.n * 2.0 == 14 && timestamp != 0': 'true',
+    '[string(payload.eui), uint(payload.eui), payload.text.substring(payload.n)]': '["18446744073709551615",18446744073709551615,"hi"]',
+    '[timestamp(payload.t), string(timestamp(payload.t + 0.25))]': '["2025-12-27T08:00:00.000Z","2025-12-27T08:00:00.250Z"]',
+    '[int(timestamp(payload.t) + duration("1m")), duration("-1.5s"), b"a" + b"b", type(1)]': '[1766822460,"-1.5s","YWI=","int"]',
+    'bytes(payload.inner).json().a': '9007199254740993',
+    'has(payload.absent) ? payload.absent : payload.temp': '21.0',
+    'cel.bind(x, payload.ns, x - 1)': '1766822400123456788',
+  }
+  for (const [text, json] of Object.entries(results)) assert.equal(stringifyValue(await evaluate(text, DEVICE)), json, text)
+})
+
+it('a missing or null member gives no value, and any other error gives its reason', async () => {
+  for (const text of ['payload.none * 2', 'int(payload.none)', 'payload.list[2]', 'payload.temp.text'])
+    assert.equal(await evaluate(text, DEVICE), undefined, text)
+  const reasons = {
+    'payload.text * 2': /no such overload/,
+    '1 / (payload.n - 7)': /division by zero/,
+    'timestamp(payload.ns)': /takes seconds/,
+  }
+  for (const [text, reason] of Object.entries(reasons)) assert.match(((await evaluate(text, DEVICE)) as ExpressionFailure).reason, reason)
+})
+
+it('the work budget ends expressions whose cost grows faster than the message', async () => {
+  const json = JSON.stringify({ list: Array.from({ length: 20_000 }, (_, at) => at), text: '1'.repeat(100_000) })
+  assert.equal(await evaluate('payload.list.all(x, x < 20000) && payload.text.like("1$")', json), true)
+  for (const text of [
+    'payload.list.all(x, x in payload.list) || true',
+    'payload.list.map(x, payload.text)',
+    'payload.list.exists(x, x + "a" == "")',
+    'payload.list.all(x, timestamp(x).getHours("UTC") >= 0)',
+    'payload.text.split("").join(payload.text)',
+    'duration(payload.text)',
+    `cel.bind(a, payload.list, ${'cel.bind(a, a + a + a + a, '.repeat(8)}a${')'.repeat(9)}`,
+  ]) {
+    const failure = await evaluate(text, json)
+    assert.ok(failure instanceof ExpressionFailure && failure.isLimit, text)
+  }
 })

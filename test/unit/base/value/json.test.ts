@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import fc from 'fast-check'
+import { parseJson } from '#base/text/json'
 import { parseValue, stringifyValue, valueOrUndefined } from '#base/value/json'
+import { JsonScan, PARSE_STEPS_MAX } from '#base/value/json-scan'
+import { isWellFormedJson } from '#base/value/json-syntax'
 import { plainDecimal, toBigInt, toDouble } from '#base/value/number'
 import { ExactNumber } from '#base/value/value'
 
@@ -24,4 +28,37 @@ it('a number is converted exactly or not at all', () => {
       [plainDecimal, toBigInt, toDouble].map((convert) => convert(new ExactNumber(text))),
       expected,
     )
+})
+
+const TOKENS = fc.constantFrom(...'[ ] { } , : " \\ - . e 0 7 1.0 -0 1e16 9007199254740993 null "a": "__proto__": "\\"1.0" é'.split(' '))
+const DOCUMENTS = fc.letrec<{ json: string }>((tie) => ({
+  json: fc.oneof(
+    { maxDepth: 3 },
+    fc.stringMatching(/^-?(0|[1-9]\d{0,22})(\.\d{1,20})?([eE][+-]?\d{1,3})?$/),
+    fc.string().map((text) => JSON.stringify(text)),
+    fc.array(tie('json'), { maxLength: 4 }).map((items) => `[${items.join()}]`),
+    fc.tuple(tie('json'), tie('json')).map(([a, b]) => `{"__proto__":${a},"isLosslessNumber":${b}}`),
+  ),
+})).json
+
+it('fuzz: small and large documents round-trip, and mutations are accepted exactly when JSON.parse accepts them', () => {
+  const property = fc.property(DOCUMENTS, TOKENS, fc.nat(), fc.constantFrom(0, 70_000), (json, token, place, padding) => {
+    const wrap = (inner: string): string => `[${inner},"${'x'.repeat(padding)}"]`
+    assert.ok(stringifyValue(valueOrUndefined(wrap(json))) === wrap(json))
+    const at = place % json.length
+    const mutated = wrap(json.slice(0, at) + token + json.slice(at + (place % 2)))
+    const value = valueOrUndefined(mutated)
+    assert.deepEqual(value && parseJson(stringifyValue(value)), parseJson(mutated))
+    assert.equal(isWellFormedJson(mutated), value !== undefined)
+    assert.ok(new JsonScan(mutated).steps <= 3 * mutated.length)
+  })
+  fc.assert(property, { seed: 1, numRuns: 600 })
+})
+
+it('a document with too many values is refused before any is built', () => {
+  for (const item of ['{},', '0,', '1.0,', '""']) {
+    const { exceeded, steps, exactNumbers } = new JsonScan(`[${item.repeat(2_000_000)}0]`)
+    assert.match(exceeded ?? '', /limit of 600000/)
+    assert.ok(steps < PARSE_STEPS_MAX + 3 && exactNumbers.length <= PARSE_STEPS_MAX / 3)
+  }
 })
