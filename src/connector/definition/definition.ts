@@ -6,13 +6,14 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
-import { compileExpression } from '#search'
 import { DURATION } from '../sink/setting.ts'
-import type { SinkRecord, SinkType } from '../sink/sink.ts'
+import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
 import { TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
+import { compileExpressions, type Expressions } from './expressions.ts'
+import { templateDefects } from './template-defects.ts'
 import { mistakesIn, mistakeText } from './mistake.ts'
 import { resolveTable, type SecretPlaces } from './secrets.ts'
 
@@ -58,7 +59,7 @@ const SINK_SCHEMA = z.strictObject({
   batch_time: DURATION.optional().describe('So long a batch that is not full waits for more messages, as "1s".'),
 })
 
-interface CommonDefinition {
+interface CommonDefinition extends Expressions {
   readonly name: string
   readonly settings: unknown
   /** Removes the connector's secrets from an error text. */
@@ -67,10 +68,6 @@ interface CommonDefinition {
   readonly defects: readonly string[]
   /** Of topics here; of those at the other system where messages come from there. */
   readonly filters: readonly string[]
-  /** Whether a message is carried. */
-  accepts(record: SinkRecord): boolean
-  /** What `set` says of a message; undefined when it says nothing. */
-  readonly compute: ((record: SinkRecord) => Readonly<Record<string, unknown>>) | undefined
 }
 
 /** Brings messages in. */
@@ -112,10 +109,12 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   if (!success) throw new PlatformError(ERROR_CODES.configInvalid, redact(mistakesIn(error, schema, resolved).map(mistakeText).join('; ')))
   const own = (source ?? sink)?.schema.shape ?? {}
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const compiled = await commonOf(name, data as z.output<typeof COMMON_SCHEMA>).catch((cause: unknown) => {
+  const { filter, where, set = {} } = data as z.output<typeof COMMON_SCHEMA>
+  const compiled = await compileExpressions(where, set).catch((cause: unknown) => {
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
-  const common = { ...compiled, settings, redact }
+  const defects = [...compiled.defects, ...templateDefects(data, Object.keys(set))]
+  const common = { ...compiled, name, filters: [filter].flat(), settings, redact, defects }
   const definition =
     source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
   return {
@@ -160,25 +159,6 @@ function filterDefects(filters: readonly string[]): readonly string[] {
       return `filter: ${filter} has a prefix that is not part of the topic: leave the prefix out`
     return []
   })
-}
-
-async function commonOf(
-  name: string,
-  { filter, where, set }: z.output<typeof COMMON_SCHEMA>,
-): Promise<Omit<CommonDefinition, 'settings' | 'redact'>> {
-  const expression = where === undefined ? undefined : await compileExpression(where)
-  return {
-    name,
-    filters: [filter].flat(),
-    defects: [],
-    accepts: (record) => expression === undefined || expression(record) === true,
-    compute: set === undefined ? undefined : await compileAll(set),
-  }
-}
-
-async function compileAll(set: Readonly<Record<string, string>>): Promise<(record: SinkRecord) => Readonly<Record<string, unknown>>> {
-  const compiled = await Promise.all(Object.entries(set).map(async ([name, text]) => [name, await compileExpression(text)] as const))
-  return (record) => Object.fromEntries(compiled.map(([name, expression]) => [name, expression(record)]))
 }
 
 /** Topics that a connector reads here. Of a table that was accepted. */
