@@ -1,31 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payload numbers in CEL. They have the type double, so 7 / 2 is 3.5, but whole numbers are compared and calculated exactly.
 import { type Numeric, plainDecimal } from '#base/value/number'
+import { isWhole, type Operand } from '#base/value/operand'
 import { ExactNumber, isExactNumber } from '#base/value/value'
-
-type Operand = number | bigint
-
-/** Up to 256 bits. Longer integers are calculated as doubles. */
-const INTEGER = /^(-?\d{1,78})(?:\.0+)?$/
 
 export const isNumeric = (value: unknown): value is Numeric =>
   typeof value === 'number' || typeof value === 'bigint' || isExactNumber(value)
-
-/** A bigint for an integer that a double would round, else the nearest double. */
-export function operandOf(number: Numeric): Operand {
-  if (!isExactNumber(number)) return number
-  const double = Number(number.text)
-  const digits = Math.abs(double) > Number.MAX_SAFE_INTEGER ? INTEGER.exec(number.text)?.[1] : undefined
-  return digits === undefined ? double : BigInt(digits)
-}
 
 export const integerValue = (integer: bigint): number | ExactNumber =>
   Number.isSafeInteger(Number(integer)) ? Number(integer) : new ExactNumber(String(integer))
 
 /** JavaScript orders a bigint and a number exactly. */
 export const areEqual = (a: Operand, b: Operand): boolean => a <= b && a >= b
-
-const isWhole = (operand: Operand): boolean => typeof operand === 'bigint' || Number.isSafeInteger(operand)
 
 const arithmetic =
   (rounded: (a: number, b: number) => number, exact: (a: bigint, b: bigint) => bigint | undefined) =>
@@ -70,7 +56,7 @@ export const negated = ({ text }: ExactNumber): ExactNumber => new ExactNumber(t
 
 export function truncated(number: Numeric): bigint {
   const whole = plainDecimal(number)?.split('.')[0]
-  if (whole === undefined || !INTEGER.test(whole)) throw new RangeError('integer overflow')
+  if (whole === undefined || whole.length > 20) throw new RangeError('integer overflow')
   return BigInt(whole)
 }
 

@@ -6,8 +6,9 @@
 import type { ASTNode, Compiled, Evaluator, Handler } from '@marcbachmann/cel-js'
 import { parseValue } from '#base/value/json'
 import { type Numeric, plainDecimal } from '#base/value/number'
+import { operandOf } from '#base/value/operand'
 import { isExactNumber, isValueObject } from '#base/value/value'
-import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, operandOf, timestampOf, truncated } from './cel-numbers.ts'
+import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, timestampOf, truncated } from './cel-numbers.ts'
 import { lengthOf, WorkBudget } from './work-budget.ts'
 
 /** An error that `||`, `exists` and the like absorb has still captured a stack and quoted the expression. */

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts, sums, averages, minima and maxima of messages by interval.
+
 import { formatDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
+import { maxOf, minOf, type Operand, sumOf } from '#base/value/operand'
 import type { Aggregate, Mistake, SearchRange, Series, SeriesPoint, SeriesQuestion } from '#contract/client/search-client'
 import type { Scan } from './scan.ts'
 import type { Cell } from './sieve-job.ts'
@@ -72,9 +74,9 @@ class CellTable {
       return
     }
     known.count += cell.count
-    known.sum += cell.sum
-    known.min = Math.min(known.min, cell.min)
-    known.max = Math.max(known.max, cell.max)
+    known.sum = sumOf(known.sum, cell.sum)
+    known.min = minOf(known.min, cell.min)
+    known.max = maxOf(known.max, cell.max)
   }
 }
 
@@ -117,6 +119,6 @@ async function pointsOf(
   return points
 }
 
-const aggregateOf = (cell: Cell, aggregate: Aggregate): number => (aggregate === 'avg' ? cell.sum / cell.count : cell[aggregate])
+const aggregateOf = (cell: Cell, aggregate: Aggregate): Operand => (aggregate === 'avg' ? Number(cell.sum) / cell.count : cell[aggregate])
 
 const tooLarge = (message: string): PlatformError => new PlatformError(ERROR_CODES.tooLarge, message)

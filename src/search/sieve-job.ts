@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the event loop gives to the thread of searches, and what it gets back. A job holds all that is needed, so the thread keeps nothing of a question.
+import type { Operand } from '#base/value/operand'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Mistake } from '#contract/client/search-client'
 
@@ -50,9 +51,9 @@ export interface Cell {
   /** '' for all topics. */
   readonly topic: string
   count: number
-  sum: number
-  min: number
-  max: number
+  sum: Operand
+  min: Operand
+  max: Operand
 }
 
 export interface Sums extends Tally {

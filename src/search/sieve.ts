@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs in the thread of searches: parses payloads, evaluates expressions, and adds up values.
+
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { valueOrUndefined } from '#base/value/json'
+import { maxOf, minOf, type Operand, operandOf, sumOf } from '#base/value/operand'
 import { isExactNumber } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Mistake } from '#contract/client/search-client'
@@ -72,9 +74,9 @@ export class Sieve {
         sums.cells.push(cell)
       }
       cell.count++
-      cell.sum += value
-      cell.min = Math.min(cell.min, value)
-      cell.max = Math.max(cell.max, value)
+      cell.sum = sumOf(cell.sum, value)
+      cell.min = minOf(cell.min, value)
+      cell.max = maxOf(cell.max, value)
     })
     return sums
   }
@@ -84,7 +86,7 @@ export class Sieve {
     criteria: Criteria,
     records: JobRecords,
     tally: Tally,
-    take: (message: CurrentMessage, value: number) => void,
+    take: (message: CurrentMessage, value: Operand) => void,
   ): Promise<void> {
     const where = await this.#compile(criteria.where)
     const measure = await this.#compile(criteria.value)
@@ -98,7 +100,7 @@ export class Sieve {
         const verdict = isReadable ? where === undefined || where(message) : undefined
         if (verdict === false) continue
         const value = verdict !== true ? undefined : measure === undefined ? 0 : measured(measure(message))
-        if (typeof value === 'number' && Number.isFinite(value)) take(message, value)
+        if (typeof value === 'bigint' || (typeof value === 'number' && Number.isFinite(value))) take(message, value)
         else tally.skipped++
       }
     }
@@ -117,8 +119,7 @@ export class Sieve {
   }
 }
 
-/** Series are aggregated as doubles. */
-const measured = (value: unknown): unknown => (isExactNumber(value) ? Number(value.text) : value)
+const measured = (value: unknown): unknown => (isExactNumber(value) ? operandOf(value) : value)
 
 function* batchesIn({ buffer, byteOffset, length }: Uint8Array): Generator<RecordBatch, void> {
   for (let rest = Buffer.from(buffer, byteOffset, length); rest.length > 0; ) {

@@ -29,13 +29,13 @@ export class JsonScan {
   #depth = 0
 
   /** `text` has no leading whitespace. Stops at the end of the first value, where a parser rejects any more. */
-  constructor(text: string) {
+  constructor(text: string, stepsMax = PARSE_STEPS_MAX) {
     this.#text = text
     let at = 0
     do at = this.#token(at)
-    while (at < text.length && this.#depth > 0 && this.#depth <= DEPTH_MAX && this.steps <= PARSE_STEPS_MAX)
+    while (at < text.length && this.#depth > 0 && this.#depth <= DEPTH_MAX && this.steps <= stepsMax)
     if (this.#depth > DEPTH_MAX) this.exceeded = `nested more than ${DEPTH_MAX} levels deep`
-    else if (this.steps > PARSE_STEPS_MAX) this.exceeded = `too many values for the limit of ${PARSE_STEPS_MAX} parsing steps`
+    else if (this.steps > stepsMax) this.exceeded = `too many values for the limit of ${stepsMax} parsing steps`
   }
 
   /** Returns the end of the token. */

@@ -18,11 +18,14 @@ export class RawJson {
 const LIBRARY_LENGTH_MAX = 64 * 1024
 
 /** Tolerates a byte order mark, padding and trailing NULs. Of duplicate keys the last one wins. */
-export function parseValue(input: Buffer | string): { readonly value: Value } | { readonly error: string; readonly isLimit?: true } {
+export function parseValue(
+  input: Buffer | string,
+  stepsMax?: number,
+): { readonly value: Value } | { readonly error: string; readonly isLimit?: true } {
   const decoded = input.toString()
   if (typeof input !== 'string' && decoded.includes('\ufffd') && !input.equals(Buffer.from(decoded))) return { error: 'not valid UTF-8' }
   const text = trimJson(decoded)
-  const scan = new JsonScan(text)
+  const scan = new JsonScan(text, stepsMax)
   if (scan.exceeded !== undefined) return { error: scan.exceeded, isLimit: true }
   try {
     if (scan.exactNumbers.length === 0) return { value: JSON.parse(text) as Value }
@@ -34,8 +37,8 @@ export function parseValue(input: Buffer | string): { readonly value: Value } | 
 }
 
 /** Undefined when the input is not JSON, for callers that need no reason. */
-export function valueOrUndefined(input: Buffer | string): Value | undefined {
-  const parsed = parseValue(input)
+export function valueOrUndefined(input: Buffer | string, stepsMax?: number): Value | undefined {
+  const parsed = parseValue(input, stepsMax)
   return 'value' in parsed ? parsed.value : undefined
 }
 

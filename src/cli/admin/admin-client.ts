@@ -121,7 +121,7 @@ function unreachable(url: string, reason: string): string {
 }
 
 function jsonOf({ contentType, body }: Extract<HttpOutcome, { kind: 'answered' }>): unknown {
-  return /\bjson\b/.test(contentType) ? valueOrUndefined(body) : undefined
+  return /\bjson\b/.test(contentType) ? valueOrUndefined(body, Number.POSITIVE_INFINITY) : undefined
 }
 
 const failed = (problem: string, code: string): Answer => ({ kind: 'failed', problem, isUsage: false, code })

@@ -6,7 +6,6 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
-import { withDoubles } from '#base/value/value'
 import type { Aggregate } from '#contract/client/search-client'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'
@@ -161,7 +160,7 @@ async function showSeries(shell: Shell, target: Target, command: Command, values
     const query = { ...call.query, partial: true, ...(after !== undefined && { after }) }
     const answer = await callAdmin(shell, target, command, { ...call, query })
     if (answer.kind === 'failed') return fail(shell, answer)
-    const { data, meta } = withDoubles(answer.reply) as SeriesPart
+    const { data, meta } = answer.reply as SeriesPart
     parts.add(data, meta.fn)
     skipped += meta.skipped
     after = meta.next

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A series that a node gives in parts, put together. Parts cover different messages, but may share intervals.
+import type { Numeric } from '#base/value/number'
+import { maxOf, minOf, type Operand, operandOf, sumOf } from '#base/value/operand'
 import type { Aggregate } from '#contract/client/search-client'
 
 export interface SeriesRow {
   readonly time: string
   readonly topic?: string
-  readonly value: number
+  readonly value: Numeric
   readonly count: number
 }
 
@@ -26,7 +28,7 @@ export class SeriesParts {
   }
 }
 
-function combined(a: SeriesRow, b: SeriesRow, aggregate: Aggregate): number {
-  if (aggregate === 'avg') return (a.value * a.count + b.value * b.count) / (a.count + b.count)
-  return aggregate === 'min' || aggregate === 'max' ? Math[aggregate](a.value, b.value) : a.value + b.value
+function combined(a: SeriesRow, b: SeriesRow, aggregate: Aggregate): Operand {
+  if (aggregate === 'avg') return (Number(a.value) * a.count + Number(b.value) * b.count) / (a.count + b.count)
+  return { min: minOf, max: maxOf, sum: sumOf, count: sumOf }[aggregate](operandOf(a.value), operandOf(b.value))
 }

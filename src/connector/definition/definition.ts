@@ -13,9 +13,9 @@ import { TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
-import { templateDefects } from './template-defects.ts'
 import { mistakesIn, mistakeText } from './mistake.ts'
 import { resolveTable, type SecretPlaces } from './secrets.ts'
+import { templateDefects } from './template-defects.ts'
 
 export type ConnectorTable = Readonly<Record<string, unknown>>
 

@@ -2,12 +2,15 @@
 // A record as a JSON object: what targets get that take JSON and were told nothing else.
 //
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
+
+import { isValidJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { RawJson, stringifyValue, trimJson } from '#base/value/json'
-import { isWellFormedJson } from '#base/value/json-syntax'
 import { payloadOf } from '#contract/record/payload'
 import { requireWithinLimits } from './record-error.ts'
 import type { SinkRecord } from './sink.ts'
+
+const EMBEDDED_DEPTH_MAX = 10_000
 
 /** The payload stands in it as JSON when it is JSON, as text when it is text, else in base64. */
 export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>> {
@@ -32,5 +35,7 @@ function envelope({ id, topic, timeMs, qos, retain, properties, fields }: SinkRe
 export function recordJsonText(record: SinkRecord): string {
   const payload = payloadOf(record)
   const text = typeof payload === 'string' ? trimJson(payload) : ''
-  return stringifyValue(envelope(record, isWellFormedJson(text) ? new RawJson(text.replaceAll(/[\r\n]+/g, ' ')) : payload))
+  // Validated but not parsed, so the limits of parsing do not apply.
+  const isJson = isValidJson(text.length === payload.length ? record.payload : Buffer.from(text), EMBEDDED_DEPTH_MAX)
+  return stringifyValue(envelope(record, isJson ? new RawJson(text.replaceAll(/[\r\n]+/g, ' ')) : payload))
 }

@@ -66,7 +66,8 @@ export interface SeriesPoint {
   readonly timeMs: number
   /** Undefined unless the series is by topic. */
   readonly topic: string | undefined
-  readonly value: number
+  /** A bigint where a double could round an integer. */
+  readonly value: number | bigint
   /** Messages that the value is made of. */
   readonly count: number
 }

@@ -308,3 +308,14 @@ describe('the thread of searches', () => {
     })
   }
 })
+
+it('filters and series are exact on 64-bit integers', async () => {
+  const { logs, series } = open()
+  for (const n of ['9007199254740992', '9007199254740993', '2.0']) logs.add(0, 't', 1, `{"n":${n}}`)
+  for (const [aggregate, value] of [
+    ['min', 2],
+    ['max', 9_007_199_254_740_993n],
+    ['sum', 9_007_199_254_740_995n],
+  ] as const)
+    assert.equal((await series({ where: 'payload.n != 9007199254740992', value: 'payload.n', aggregate })).points[0]?.value, value)
+})

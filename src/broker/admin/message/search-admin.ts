@@ -130,6 +130,7 @@ function rowsOf(points: readonly SeriesPoint[]): z.input<typeof ROW>[] {
   let time = ''
   return points.map(({ timeMs, topic, value, count }, at) => {
     if (timeMs !== points[at - 1]?.timeMs) time = formatRfc3339(timeMs)
-    return { time, topic, value, count }
+    // Replies write a bigint as a JSON number.
+    return { time, topic, value: value as number, count }
   })
 }

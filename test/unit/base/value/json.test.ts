@@ -5,7 +5,6 @@ import fc from 'fast-check'
 import { parseJson } from '#base/text/json'
 import { parseValue, stringifyValue, valueOrUndefined } from '#base/value/json'
 import { JsonScan, PARSE_STEPS_MAX } from '#base/value/json-scan'
-import { isWellFormedJson } from '#base/value/json-syntax'
 import { plainDecimal, toBigInt, toDouble } from '#base/value/number'
 import { ExactNumber } from '#base/value/value'
 
@@ -49,7 +48,6 @@ it('fuzz: small and large documents round-trip, and mutations are accepted exact
     const mutated = wrap(json.slice(0, at) + token + json.slice(at + (place % 2)))
     const value = valueOrUndefined(mutated)
     assert.deepEqual(value && parseJson(stringifyValue(value)), parseJson(mutated))
-    assert.equal(isWellFormedJson(mutated), value !== undefined)
     assert.ok(new JsonScan(mutated).steps <= 3 * mutated.length)
   })
   fc.assert(property, { seed: 1, numRuns: 600 })

@@ -27,7 +27,15 @@ it('expressions that can never work have a defect', async () => {
 
 it('placeholders that can never have a value have a defect', () => {
   const defectsOf = (text: string): string => templateDefects({ headers: { a: parseTemplate(text) } }, ['known']).join()
-  for (const text of ['${fields.typo}', '${topic.-1}', '${time.year}', '${properties}', '${payload.t * 2}', '${payload.r[*]}', '${payload.t'])
+  for (const text of [
+    '${fields.typo}',
+    '${topic.-1}',
+    '${time.year}',
+    '${properties}',
+    '${payload.t * 2}',
+    '${payload.r[*]}',
+    '${payload.t',
+  ])
     assert.match(defectsOf(text), /^headers\.a: /, text)
   assert.equal(defectsOf('${fields.known.a} ${topic.10} ${payload.Temp (C)} ${payload.pm2-5} ${properties.kafka.key}'), '')
 })
