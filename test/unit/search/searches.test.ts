@@ -176,7 +176,9 @@ describe('a series', () => {
           )
           after = next
         } while (after !== undefined)
-        const rows = parts.rows.filter(({ count }) => count > 0).map(({ time, topic, value }) => `${time} ${topic} ${value.toFixed(6)}`)
+        const rows = parts.rows
+          .filter(({ count }) => count > 0)
+          .map(({ time, topic, value }) => `${time} ${topic} ${Number(value).toFixed(6)}`)
         assert.deepEqual(rows.sort(), expected.sort())
       }
       await assert.rejects(cut.series(asked), { code: ERROR_CODES.tooLarge, message: /not complete.*partial=true/ })
