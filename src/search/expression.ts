@@ -134,8 +134,8 @@ function like(value: string, pattern: string, patterns: Map<string, LinearRegex>
     regex = compilePattern(pattern)
     if (patterns.size < PATTERNS_MAX) patterns.set(pattern, regex)
   }
-  budget.charge((regex.size * (value.length + 1)) / 2)
-  return regex.match(value) !== undefined
+  budget.charge(regex.cost(value.length) / 2)
+  return regex.test(value)
 }
 
 function compilePattern(pattern: string): LinearRegex {

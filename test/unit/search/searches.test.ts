@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { stringifyValue } from '#base/value/json'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Coverage, FoundMessage, MessageQuestion, Mistake, SeriesQuestion } from '#contract/client/search-client'
@@ -31,7 +32,7 @@ class YieldingClock extends HandClock {
 }
 
 function accepted<T extends Coverage>(outcome: T | Mistake): T {
-  assert.ok(!('mistakeIn' in outcome), JSON.stringify(outcome))
+  assert.ok(!('mistakeIn' in outcome), stringifyValue(outcome))
   return outcome
 }
 
