@@ -5,6 +5,10 @@ import { ExactNumber } from './value.ts'
 export const DEPTH_MAX = 256
 /** A value costs about 1 step, its key 1.5, and a number that is not short and plain 2 more. */
 export const PARSE_STEPS_MAX = 600_000
+/** V8 interns each distinct key and makes a hidden class or a dictionary entry for it. */
+const NEW_KEY_STEPS = 12
+/** Keys are not tracked before this many steps, which spares ordinary messages the cost. */
+const UNTRACKED_STEPS = 2000
 
 const NUMBER = /[-+.\deE]+/y
 /** Common numbers that a double certainly writes back unchanged: at most 15 digits, no trailing zero in the fraction, no exponent. */
@@ -27,6 +31,8 @@ export class JsonScan {
   steps = 0
   readonly #text: string
   #depth = 0
+  #lastString = 0
+  #keys: Set<string> | undefined
 
   /** `text` has no leading whitespace. Stops at the end of the first value, where a parser rejects any more. */
   constructor(text: string, stepsMax = PARSE_STEPS_MAX) {
@@ -54,15 +60,26 @@ export class JsonScan {
         this.#depth--
         return at + 1
       case ',':
+        this.steps += 0.5
+        return at + 1
       case ':':
-        this.steps += character === ':' ? 1 : 0.5
+        this.#chargeKey(at)
         return at + 1
       default:
         return character === '-' || (character >= '0' && character <= '9') ? this.#number(at) : this.#endOf(FILLER, at)
     }
   }
 
+  #chargeKey(colon: number): void {
+    if (++this.steps < UNTRACKED_STEPS) return
+    this.#keys ??= new Set()
+    const { size } = this.#keys
+    if (this.#keys.add(this.#text.slice(this.#lastString, colon)).size > size) this.steps += NEW_KEY_STEPS
+    this.#lastString = colon
+  }
+
   #string(from: number): number {
+    this.#lastString = from
     this.steps += 0.5
     let at = from
     do at = this.#endOf(STRING_PART, at)

@@ -37,5 +37,7 @@ export function recordJsonText(record: SinkRecord): string {
   const text = typeof payload === 'string' ? trimJson(payload) : ''
   // Validated but not parsed, so the limits of parsing do not apply.
   const isJson = isValidJson(text.length === payload.length ? record.payload : Buffer.from(text), EMBEDDED_DEPTH_MAX)
-  return stringifyValue(envelope(record, isJson ? new RawJson(text.replaceAll(/[\r\n]+/g, ' ')) : payload))
+  return stringifyValue(envelope(record, isJson ? new RawJson(oneLine(text)) : payload))
 }
+
+const oneLine = (text: string): string => (text.includes('\n') || text.includes('\r') ? text.replaceAll(/[\r\n]+/g, ' ') : text)

@@ -4,14 +4,14 @@ import { RawClient } from '../../../cluster/raw-client.ts'
 import { MIB, type Scenario } from '../scenario.ts'
 
 const list = (item: string, count: number) => (): string => `{"t":21.0,"list":[${`${item},`.repeat(count)}${item}]}`
-const keys = (): string => `{"t":21.0,${Array.from({ length: 230_000 }, (_, at) => `"k${at}":1`).join()}}`
+const keys = (): string => `{"t":21.0,${Array.from({ length: 40_000 }, (_, at) => `"k${at}":1`).join()}}`
 
 const CASES: readonly (readonly [name: string, payload: () => string, expression: string])[] = [
   ['a string of 15 MiB', () => `{"t":21.0,"image":"${'a'.repeat(15 * MIB)}"}`, 'payload.t'],
   ['15 MiB of empty objects', list('{}', 5 * MIB), 'payload.t'],
   ['590,000 integers', list('1', 590_000), 'payload.t'],
   ['195,000 exact numbers', list('1.0', 195_000), 'payload.t'],
-  ['230,000 keys', keys, 'payload.t'],
+  ['40,000 keys', keys, 'payload.t'],
   ['a quadratic expression', list('1', 50_000), 'payload.list.map(x, payload.list)'],
   ['arithmetic on each element', list('1', 200_000), 'payload.list.map(x, x * 2 + 1)'],
   ['an error for each element', list('1', 50_000), 'payload.list.exists(x, x.a > 1)'],
