@@ -223,7 +223,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   ldapts: ['src/runtime/source/'],
   '@node-rs/bcrypt': ['src/runtime/node-hashing.ts'],
   '@node-rs/argon2': ['src/runtime/node-hashing.ts'],
-  '@marcbachmann/cel-js': ['src/search/expression.ts'],
+  '@marcbachmann/cel-js': ['src/search/expression.ts', 'src/search/cel-program.ts'],
   'lossless-json': ['src/base/value/', 'src/console/'],
   jose: ['src/broker/security/source/', 'src/runtime/source/'],
   re2js: ['src/base/text/'],

@@ -28,6 +28,13 @@ declare module '@marcbachmann/cel-js' {
     check(): { readonly valid: boolean; readonly type?: string; readonly error?: Error }
   }
 
+  export interface Timestamp {
+    getTime(): number
+    toISOString(): string
+  }
+
+  export function parse(expression: string): Compiled
+
   export class Environment {
     constructor(options: {
       readonly homogeneousAggregateLiterals: boolean

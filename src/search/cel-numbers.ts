@@ -61,8 +61,7 @@ export function truncated(number: Numeric): bigint {
 }
 
 /** CEL's timestamps span the years 1 to 9999. */
-export function timestampOf(seconds: Numeric): Date {
-  const date = new Date(Math.round(Number(seconds) * 1000))
-  if (date.getUTCFullYear() >= 1 && date.getUTCFullYear() <= 9999) return date
+export function epochMsOf(seconds: number): number {
+  if (seconds >= -62_135_596_800 && seconds < 253_402_300_800) return Math.round(seconds * 1000)
   throw new RangeError('timestamp() takes seconds since 1970: divide milliseconds by 1000')
 }

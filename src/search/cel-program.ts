@@ -8,7 +8,7 @@ import { parseValue } from '#base/value/json'
 import { type Numeric, plainDecimal } from '#base/value/number'
 import { operandOf } from '#base/value/operand'
 import { isExactNumber, isValueObject } from '#base/value/value'
-import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, timestampOf, truncated } from './cel-numbers.ts'
+import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, truncated } from './cel-numbers.ts'
 import { lengthOf, WorkBudget } from './work-budget.ts'
 
 /** An error that `||`, `exists` and the like absorb has still captured a stack and quoted the expression. */
@@ -164,7 +164,7 @@ const CONVERSIONS: Readonly<Record<string, (number: Numeric, builtIn: Handler) =
   uint: (number, builtIn) => builtIn([typeof number === 'number' ? number : truncated(number)]),
   double: (number) => Number(number),
   string: (number) => String(operandOf(number)),
-  timestamp: timestampOf,
+  timestamp: (number, builtIn) => builtIn([Number(number)]),
 }
 
 /** The nodes among the arguments of a node, which may stand in lists. */

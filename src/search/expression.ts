@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Expressions over a message, in the Common Expression Language: payload.temp > 30 && topic.startsWith('plant/'). What one costs is bounded, whatever the message holds.
 
-import type { ASTNode, Compiled, Environment } from '@marcbachmann/cel-js'
+import type { ASTNode, Compiled, Environment, Timestamp } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import { LinearRegex } from '#base/text/linear-regex'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
-import { ARITHMETIC, areEqual, timestampOf, truncated } from './cel-numbers.ts'
+import { ARITHMETIC, areEqual, epochMsOf, truncated } from './cel-numbers.ts'
 import { CelProgram, calledBy, nodesIn } from './cel-program.ts'
 import { WorkBudget } from './work-budget.ts'
 
@@ -80,8 +80,8 @@ const PATTERN_COMPILE_STEPS = 200_000
 
 /** Rejects with configInvalid when `text` is none, and with platformUnsupported without the package. */
 export async function compileExpression(text: string, { isFrugal = false }: ExpressionOptions = {}): Promise<Expression> {
-  const { Environment } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
-  const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
+  const { Environment, parse } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
+  const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }), parse)
   const patterns = new Map<string, LinearRegex>()
   environment.registerFunction('string.like(string): bool', (value: string, pattern: string) =>
     like(value, pattern, patterns, program.budget),
@@ -113,7 +113,8 @@ export async function compileExpression(text: string, { isFrugal = false }: Expr
 }
 
 /** Declares the variables, and the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
-function prepare(environment: Environment): Environment {
+function prepare(environment: Environment, parse: (text: string) => Compiled): Environment {
+  const afterEpoch = parse('timestamp(0) + duration(elapsed)')
   for (const [name, type] of VARIABLES) environment.registerVariable(name, type)
   for (const [sign, calculate] of Object.entries(ARITHMETIC)) {
     environment.registerOperator(`double ${sign} int`, calculate).registerOperator(`int ${sign} double`, calculate)
@@ -121,10 +122,12 @@ function prepare(environment: Environment): Environment {
   }
   return environment
     .registerOperator('double == int', areEqual)
-    .registerFunction('timestamp(double): google.protobuf.Timestamp', timestampOf)
+    .registerFunction('timestamp(double): google.protobuf.Timestamp', (seconds: number) =>
+      afterEpoch({ elapsed: `${epochMsOf(seconds)}ms` }),
+    )
     .registerFunction('int(uint): int', truncated)
-    .registerFunction('int(google.protobuf.Timestamp): int', (date: Date) => BigInt(Math.floor(date.getTime() / 1000)))
-    .registerFunction('string(google.protobuf.Timestamp): string', (date: Date) => date.toISOString())
+    .registerFunction('int(google.protobuf.Timestamp): int', (date: Timestamp) => BigInt(Math.floor(date.getTime() / 1000)))
+    .registerFunction('string(google.protobuf.Timestamp): string', (date: Timestamp) => date.toISOString())
 }
 
 function like(value: string, pattern: string, patterns: Map<string, LinearRegex>, budget: WorkBudget): boolean {

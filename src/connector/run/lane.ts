@@ -4,6 +4,9 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Delivery } from './delivery.ts'
 import type { StoredRecord } from './stored-record.ts'
 
+/** A larger record is not encoded in the event-loop turn that read it and evaluated its expressions. */
+const LARGE_RECORD_BYTES = 256 * 1024
+
 export interface BatchLimits {
   readonly records: number
   readonly bytes: number
@@ -58,7 +61,9 @@ export class Lane {
   }
 
   async #write(): Promise<void> {
-    await this.#delivery.deliver(this.#take(), () => this.#waiting)
+    const batch = this.#take()
+    if (batch.some(({ sizeBytes }) => sizeBytes > LARGE_RECORD_BYTES)) await new Promise<void>((resolve) => this.#clock.after(1, resolve))
+    await this.#delivery.deliver(batch, () => this.#waiting)
     this.#writing = undefined
     this.review()
   }
