@@ -12,7 +12,7 @@ import { EXECUTABLE, freePort, ServerProcess, temporaryDirectory } from '../serv
 const PASSWORD = 'correct horse'
 const MARKUP = '<img src=x onerror=alert(1)>'
 const READINGS = 300
-const ODD_PAYLOADS = ['hot', '21.5', '', 'null', '{"other":1}', '{"temp":"hot"}', '\ufeff{"temp":500}', Buffer.from([0xff, 0])]
+const ODD_PAYLOADS = ['hot', '21.5', '', 'null', '{"other":1}', '{"temp":"hot"}', '{"temp":500,"hum":NaN}', Buffer.from([0xff, 0])]
 
 interface Answer {
   readonly data: readonly Readonly<Record<string, unknown>>[]

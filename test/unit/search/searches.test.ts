@@ -312,9 +312,9 @@ describe('the thread of searches', () => {
   }
 })
 
-it('filters and series are exact on 64-bit integers', async () => {
+it('filters and series are exact on 64-bit integers, also after a byte order mark', async () => {
   const { logs, series } = open()
-  for (const n of ['9007199254740992', '9007199254740993', '2.0']) logs.add(0, 't', 1, `{"n":${n}}`)
+  for (const n of ['9007199254740992', '9007199254740993', '2.0']) logs.add(0, 't', 1, `\ufeff{"n":${n}}`)
   for (const [aggregate, value] of [
     ['min', 2],
     ['max', 9_007_199_254_740_993n],
