@@ -13,6 +13,7 @@ import { createOperatorClient, type OperatorClient } from '#server'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { withHealth } from '../wiring/waiting-health.ts'
 import { linkOptions } from './cluster-grpc.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** Deadline of one call that a joining node makes. */
 export const ADMISSION_MS = 10_000
@@ -67,7 +68,7 @@ export function untilAnswered<Answer>(
       if ('answer' in outcome) return outcome.answer
       tell(`${told}: ${outcome.problem}`)
       if (round % ROUNDS_QUIET === 0) logger.log('warn', logged, { reason: outcome.problem })
-      await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
+      await sleep(clock, PAUSE_MS)
     }
   })
 }

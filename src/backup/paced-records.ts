@@ -4,6 +4,7 @@ import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
 import { type BackupWriter, encodePairs } from './backup-format.ts'
 import type { Census } from './census.ts'
+import { sleep } from '#base/pace/sleep'
 
 export const RECORD_BYTES = 256 * 1024
 /** For each part of the time that a backup takes, so many are left to others. */
@@ -56,6 +57,6 @@ export class Pace {
     if (this.#owedMs < REST_MS_MIN) return
     const restMs = this.#owedMs
     this.#owedMs = 0
-    await new Promise<void>((resolve) => this.#clock.after(restMs, resolve))
+    await sleep(this.#clock, restMs)
   }
 }

@@ -22,6 +22,7 @@ import {
 } from './cluster-look.ts'
 import { isRunning, lackIn, logsStillWith, rejoinObjection, reuseObjection } from './cluster-rejoin.ts'
 import { nodesInWords, stepAfterAdd, stepAfterPromote } from './next-step.ts'
+import { sleep } from '#base/pace/sleep'
 
 export interface ChangeOptions {
   readonly timeoutMs: number
@@ -283,7 +284,7 @@ export class ClusterChange {
 
   /** Whether a node that may have been started a moment ago begins to answer. */
   async #comesUp(node: NodeId): Promise<boolean> {
-    for (const endMs = this.#clock.monotonic() + STARTUP_MS; this.#clock.monotonic() < endMs; await this.#pause())
+    for (const endMs = this.#clock.monotonic() + STARTUP_MS; this.#clock.monotonic() < endMs; await sleep(this.#clock, PAUSE_MS))
       if (isRunning(node, await this.#poll())) return true
     return false
   }
@@ -310,7 +311,7 @@ export class ClusterChange {
       } catch (error) {
         if (!isPlatformError(error) || !this.#hasReachedCluster || this.#clock.monotonic() >= this.#giveUpAtMs) throw error
       }
-      await this.#pause()
+      await sleep(this.#clock, PAUSE_MS)
     }
   }
 
@@ -339,7 +340,7 @@ export class ClusterChange {
       if (this.#clock.monotonic() >= this.#giveUpAtMs) throw this.#late(reasons)
       if (first !== waited) this.#options.say(`waiting, in ${reasons.length} of ${picture.groups.length} groups. ${first}`)
       waited = first
-      await this.#pause()
+      await sleep(this.#clock, PAUSE_MS)
     }
   }
 
@@ -372,7 +373,7 @@ export class ClusterChange {
         }
       }
       if (this.#clock.monotonic() >= this.#giveUpAtMs) throw this.#late(reasons)
-      await this.#pause()
+      await sleep(this.#clock, PAUSE_MS)
     }
   }
 
@@ -398,10 +399,6 @@ export class ClusterChange {
     const { timeoutMs } = this.#options
     const text = `not done within ${timeoutMs / 1000} s. ${reasons.join('; ')}. Give the same command again when that is mended; what is done stays done`
     return new PlatformError(ERROR_CODES.outcomeUnknown, text)
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#clock.after(PAUSE_MS, resolve))
   }
 }
 

@@ -12,6 +12,7 @@ import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
 import type { Criteria, Grouping, JobRecords, Matches, SieveJob, SieveResults, Sums } from './sieve-job.ts'
 import type { SieveThread } from './sieve-thread.ts'
+import { sleep } from '#base/pace/sleep'
 
 export interface ScanGround {
   readonly clock: Clock
@@ -83,7 +84,7 @@ export class Scan {
   async read(walk: LogWalk): Promise<Slice | undefined> {
     const { clock } = this.#ground
     if (clock.monotonic() >= this.#turnEndsMs) {
-      await new Promise<void>((resolve) => clock.after(0, resolve))
+      await sleep(clock, 0)
       this.#turnEndsMs = clock.monotonic() + TURN_MS_MAX
     }
     this.#requireCaller()

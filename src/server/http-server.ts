@@ -11,6 +11,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { answerInTurn } from './answer-in-turn.ts'
 import { limitConnections } from './connection-limit.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** Against peers that open connections and say little: health checks and scrapes are few and short. */
 const LIMITS = {
@@ -98,7 +99,7 @@ export class HttpServer implements Component {
           advice,
         })
       }
-      await new Promise<void>((resolve) => this.#clock.after(HELD_RETRY_MS, resolve))
+      await sleep(this.#clock, HELD_RETRY_MS)
     }
   }
 

@@ -10,6 +10,7 @@ import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-s
 import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, type Place, unreachable } from './backend.ts'
 import { openBackend } from './open-backend.ts'
 import { readPlace, withoutSecrets } from './place.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** A call has the `timeout` of the table for each of so many bytes. */
 const BYTES_OF_TIMEOUT = 4 * 1024 * 1024
@@ -127,7 +128,7 @@ export class ArchiveStore implements PackStore {
       } catch (error) {
         if (signal.aborted || isPlatformError(error, ERROR_CODES.configInvalid)) throw error
       }
-      await new Promise<void>((resolve) => clock.after(random.range(pauseMs / 2, pauseMs), resolve))
+      await sleep(clock, random.range(pauseMs / 2, pauseMs))
     }
     return await this.#attempt(signal, work)
   }

@@ -23,6 +23,7 @@ import { aboutNode, openCensus } from '../../wiring/backup-source.ts'
 import { SILENT } from '../../wiring/silent-logger.ts'
 import { restoreInto } from '../restore.ts'
 import { requireNoQuorum } from './quorum-check.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** What ties a data directory to its cluster. Everything else in it, such as secrets, stays where it is. */
 const CLUSTER_DATA = [...REPLICA_ENTRIES, REFUSAL_FILE, 'admission']
@@ -154,7 +155,7 @@ export class Recovery {
         if (!isPlatformError(error, ERROR_CODES.dataLocked)) throw error
         if (clock.monotonic() >= endMs) throw new PlatformError(ERROR_CODES.dataLocked, refusal)
       }
-      await new Promise<void>((resolve) => clock.after(LOCK_RETRY_MS, resolve))
+      await sleep(clock, LOCK_RETRY_MS)
     }
   }
 }

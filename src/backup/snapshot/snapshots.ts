@@ -13,6 +13,7 @@ import { type BackupHead, BackupWriter } from '../backup-format.ts'
 import type { Census } from '../census.ts'
 import { pairRecords } from '../paced-records.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
+import { backoffMs } from '#base/pace/backoff'
 
 /** What a snapshot is made of. */
 export interface SnapshotSource {
@@ -53,8 +54,7 @@ const LOOK_MS = 1_000
 const GAP_MS_MIN = 60_000
 /** New series may keep the node busy with snapshots for one part in so many of its time. */
 const GAP_OF_DURATION = 20
-const RETRY_MS_MIN = 2_000
-const RETRY_MS_MAX = 300_000
+const RETRY_BACKOFF = { initialMs: 2_000, maxMs: 300_000 }
 
 export class Snapshots implements Component {
   readonly name = 'snapshots'
@@ -149,7 +149,7 @@ export class Snapshots implements Component {
     const { clock, logger, crash } = this.#ports
     const failed = (error: Error): void => {
       const count = (progress.failure?.count ?? 0) + 1
-      const retryMs = clock.monotonic() + Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** (count - 1))
+      const retryMs = clock.monotonic() + backoffMs(RETRY_BACKOFF, count - 1)
       progress.failure = { reason: error.message, count, retryMs }
       // The store may be closed under a snapshot by then.
       if (this.#isStopping) return

@@ -3,6 +3,7 @@
 // Attempts that come together are looked at together only as far as all of them may be wrong; the others wait for what becomes of those.
 import { assert } from '#base/assert'
 import type { Clock } from '#base/port/clock'
+import { backoffMs } from '#base/pace/backoff'
 
 export interface ThrottleSettings {
   /** Wrong passwords before the first wait; 0 turns it off. */
@@ -131,7 +132,7 @@ export class LoginThrottle {
     const isForgiven = before !== undefined && nowMs > before.blockedUntilMs + FORGIVEN_AFTER * backoffMaxMs
     const failures = before === undefined || isForgiven ? 1 : before.failures + 1
     const over = failures - attemptsMax
-    const waitMs = over < 0 ? 0 : Math.min(BACKOFF_FIRST_MS * 2 ** Math.min(over, 30), backoffMaxMs)
+    const waitMs = over < 0 ? 0 : backoffMs({ initialMs: BACKOFF_FIRST_MS, maxMs: backoffMaxMs }, over)
     this.#records.delete(key)
     if (this.#records.size >= PAIRS_MAX) this.#records.delete(this.#records.keys().next().value as string)
     this.#records.set(key, { failures, blockedUntilMs: nowMs + waitMs })

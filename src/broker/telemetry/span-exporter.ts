@@ -5,6 +5,7 @@ import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { VERSION } from '#base/version'
+import { sleep } from '#base/pace/sleep'
 
 export interface Span {
   readonly traceId: string
@@ -110,7 +111,7 @@ export class SpanExporter {
       problem = outcome.kind === 'failed' ? outcome.reason : `HTTP status ${outcome.status}`
       const mayPass = outcome.kind === 'failed' || outcome.status === 429 || outcome.status > 500
       if (!mayPass || this.#isClosed || attempt === ATTEMPTS_MAX) break
-      await new Promise<void>((resolve) => void this.#clock.after(FLUSH_MS * attempt, resolve))
+      await sleep(this.#clock, FLUSH_MS * attempt)
     }
     this.#dropped.add(spans.length)
     if (!this.#isFailing) this.#logger.log('warn', 'tracing.endpoint takes no spans', { problem })

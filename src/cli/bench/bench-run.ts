@@ -6,6 +6,7 @@ import type { Load } from './bench-options.ts'
 import { type Login, type PublishTemplate, publishTemplate } from './bench-packets.ts'
 import type { BenchShell, SocketAddress } from './bench-shell.ts'
 import { Delays } from './delays.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** What has been counted so far. */
 export interface Figures {
@@ -81,7 +82,7 @@ export class BenchRun implements BenchEvents {
     if (this.figures.connected > 0) await this.#hold(startedMs)
     this.figures.seconds = (this.#clock.monotonic() - startedMs) / 1000
     const giveUpMs = this.#clock.monotonic() + REST_MS
-    while (this.#owed > 0 && this.#clock.monotonic() < giveUpMs && !this.#isOver) await this.#tick()
+    while (this.#owed > 0 && this.#clock.monotonic() < giveUpMs && !this.#isOver) await sleep(this.#clock, TICK_MS)
     this.#isCounted = false
     for (const client of [...this.#publishers, ...this.#subscribers]) client.end()
   }
@@ -133,14 +134,14 @@ export class BenchRun implements BenchEvents {
         const list = isSubscriber ? this.#subscribers : this.#publishers
         list.push(new BenchClient(this.#shell, this.#address, `bench-${drawn}-${opened++}`, this.#login, isSubscriber ? 1 : window, this))
       }
-      await this.#tick()
+      await sleep(this.#clock, TICK_MS)
     }
   }
 
   async #subscribe(): Promise<void> {
     const wanted = this.#subscribers.filter(({ isConnected }) => isConnected).length
     for (const [at, client] of this.#subscribers.entries()) if (client.isConnected) client.subscribe(this.#topicOf(at), this.#load.qos)
-    while (this.#subscribed + this.figures.lost < wanted && !this.#isOver) await this.#tick()
+    while (this.#subscribed + this.figures.lost < wanted && !this.#isOver) await sleep(this.#clock, TICK_MS)
   }
 
   async #hold(startedMs: number): Promise<void> {
@@ -154,7 +155,7 @@ export class BenchRun implements BenchEvents {
       const due = rate === Number.POSITIVE_INFINITY ? rate : Math.ceil(rate * elapsed) - this.figures.sent
       if (publishes) this.#publish(templates, due)
       if (Math.floor(elapsed) > pinged) this.#ping(++pinged)
-      await this.#tick()
+      await sleep(this.#clock, TICK_MS)
     }
   }
 
@@ -189,9 +190,5 @@ export class BenchRun implements BenchEvents {
 
   #topicOf(at: number): string {
     return this.#load.topic.replaceAll('%i', String(at))
-  }
-
-  #tick(): Promise<void> {
-    return new Promise((resolve) => void this.#clock.after(TICK_MS, resolve))
   }
 }

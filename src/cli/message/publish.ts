@@ -5,6 +5,7 @@ import type { Given } from './message-line.ts'
 import { messagePropertiesOf } from './message-properties.ts'
 import type { Message, MessageShell, MqttClient } from './mqtt-client.ts'
 import { wrong } from './wrong-use.ts'
+import { sleep } from '#base/pace/sleep'
 
 const SOURCES: ReadonlyMap<string, string> = new Map([
   ['message', '-m TEXT'],
@@ -62,7 +63,7 @@ async function* repeated(payload: Buffer, given: Given, { clock }: MessageShell)
   const delayMs = (given.number('repeatDelay') ?? 0) * 1000
   for (let count = given.number('repeat') ?? 1; count > 0; count--) {
     yield payload
-    if (count > 1 && delayMs > 0) await new Promise<void>((resolve) => void clock.after(delayMs, resolve))
+    if (count > 1 && delayMs > 0) await sleep(clock, delayMs)
   }
 }
 

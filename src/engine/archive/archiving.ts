@@ -28,6 +28,7 @@ import { Packer } from './write/packer.ts'
 import { Packing } from './write/packing.ts'
 import { SeriesKeeper } from './write/series-keeper.ts'
 import { Sweeper } from './write/sweeper.ts'
+import { sleep } from '#base/pace/sleep'
 
 const ROUND_MS = 500
 /** Work that has failed rests for so long. */
@@ -196,7 +197,7 @@ export class Archiving {
       if (clock.monotonic() >= giveUpAtMs || this.#isStopping)
         throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? `${left.length} logs are still being packed`)
       for (const [stripe, end] of left) this.#packing.urge(stripe, end)
-      await new Promise<void>((resolve) => clock.after(PACKED_POLL_MS, resolve))
+      await sleep(clock, PACKED_POLL_MS)
     }
   }
 

@@ -27,6 +27,7 @@ import {
   encodeReadRequest,
   READ_CALL,
 } from './read-wire.ts'
+import { sleep } from '#base/pace/sleep'
 
 export type LogReads = Pick<EngineClient, 'read' | 'readKey' | 'fetch' | 'positionAt'> & WholeReplica
 
@@ -72,7 +73,7 @@ export class DistantReads implements LogReads, LogSearches {
   async read(request: ReadRequest): Promise<ReadResult> {
     const page = decodePage(await this.#ask(request.log, READ_CALL.page, encodeReadRequest(request)))
     // The other replica was behind.
-    if (page.next <= request.from) await this.#pause()
+    if (page.next <= request.from) await sleep(this.#clock, RETRY_MS)
     return { ...page, atEnd: false }
   }
 
@@ -82,7 +83,7 @@ export class DistantReads implements LogReads, LogSearches {
 
   async readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult> {
     const page = decodePage(await this.#ask(log, READ_CALL.all, encodeReadRequest({ log, from, bytesMax })))
-    if (page.next <= from) await this.#pause()
+    if (page.next <= from) await sleep(this.#clock, RETRY_MS)
     return page
   }
 
@@ -120,12 +121,8 @@ export class DistantReads implements LogReads, LogSearches {
       }
       if (this.#clock.monotonic() >= giveUpAtMs)
         throw new PlatformError(ERROR_CODES.notReady, `no node gives the records of log ${log} that this one does not keep: ${reason}`)
-      await this.#pause()
+      await sleep(this.#clock, RETRY_MS)
     }
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#clock.after(RETRY_MS, resolve))
   }
 }
 

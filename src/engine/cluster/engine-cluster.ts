@@ -21,6 +21,7 @@ import { type BrokerLives, encodeFences, FENCE_CALL, Fences } from './fences.ts'
 import { createLogService, encodePlace, fenceHere, type LedLogs, RETAINED_CALL } from './log-service.ts'
 import { type MemoryLogs, Passing } from './passing.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
+import { sleep } from '#base/pace/sleep'
 
 export interface EngineClusterOptions {
   readonly node: NodeId
@@ -284,7 +285,7 @@ export class EngineCluster {
         if (!isPlatformError(error) || (error.code === ERROR_CODES.stopping && leader === this.#options.node)) throw error
       }
       if (this.#clock.monotonic() >= giveUpAtMs) break
-      await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
+      await sleep(this.#clock, RETRY_MS)
     }
     return false
   }

@@ -7,11 +7,11 @@ import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
 import { decodePassed, encodeChange, encodeProbing, type FilterChange } from './passing-wire.ts'
+import { Backoff } from '#base/pace/backoff'
 
 export const PASSING_STREAM = 'pass'
 
-const REOPEN_MS_MIN = 50
-const REOPEN_MS_MAX = 1_000
+const REOPEN_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 /** Whoever subscribes waits so long for a node that does not answer. */
 const PATIENCE_MS = 1_000
 /** Filters in one frame: what one turn of the loop should read. */
@@ -37,7 +37,7 @@ export class PassingSource implements DuplexListener {
   readonly #sink: PassingSink
   #stream: RpcDuplex | undefined
   #timer: Timer | undefined
-  #reopenMs = REOPEN_MS_MIN
+  readonly #backoff = new Backoff(REOPEN_BACKOFF)
   #change = 0
   /** The last change that the node has confirmed. */
   #knownChange = 0
@@ -125,14 +125,13 @@ export class PassingSource implements DuplexListener {
     this.#forgetOvertaken(this.#probe)
     this.#silentSinceMs ??= this.#clock.monotonic()
     if (this.#isClosed) return
-    this.#timer = this.#clock.after(this.#reopenMs, () => this.#open())
-    this.#reopenMs = Math.min(2 * this.#reopenMs, REOPEN_MS_MAX)
+    this.#timer = this.#clock.after(this.#backoff.next(), () => this.#open())
   }
 
   #onWanted(upToChange: number): void {
     this.#knownChange = upToChange
     this.#silentSinceMs = undefined
-    this.#reopenMs = REOPEN_MS_MIN
+    this.#backoff.reset()
     const known = this.#waiters.filter(({ change }) => change <= upToChange)
     this.#waiters = this.#waiters.filter(({ change }) => change > upToChange)
     for (const { done } of known) done()

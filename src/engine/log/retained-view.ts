@@ -9,11 +9,12 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient, RetainedWrite } from '#contract/client/meta-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { RetainedConfirmations } from './retained-confirmations.ts'
+import { sleep } from '#base/pace/sleep'
+import { backoffMs } from '#base/pace/backoff'
 
 const CALL_WRITES_MAX = 1024
 const CALL_BYTES_MAX = 1024 * 1024
-const RETRY_MS_MIN = 50
-const RETRY_MS_MAX = 2000
+const RETRY_BACKOFF = { initialMs: 50, maxMs: 2000 }
 
 export interface RetainedViewPorts {
   readonly clock: Clock
@@ -175,14 +176,14 @@ export class RetainedView {
    * pending: the watermark that the stop stores must not pass it.
    */
   async #retain(writes: readonly RetainedWrite[]): Promise<RetainedOutcome> {
-    for (let delayMs = RETRY_MS_MIN; !this.#stopped; delayMs = Math.min(delayMs * 2, RETRY_MS_MAX)) {
+    for (let retry = 0; !this.#stopped; retry++) {
       try {
         await this.#meta.retain(writes)
         return 'stored'
       } catch (error) {
         if (!isPlatformError(error)) throw error
         if (error.retry === 'never') return await this.#refused(writes, error)
-        await new Promise<void>((resolve) => this.#ports.clock.after(delayMs, resolve))
+        await sleep(this.#ports.clock, backoffMs(RETRY_BACKOFF, retry))
       }
     }
     return 'abandoned'

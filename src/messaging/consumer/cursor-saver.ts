@@ -6,6 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { Cursor } from '#contract/record/session'
+import { sleep } from '#base/pace/sleep'
 
 export interface CursorSource {
   readonly uid: number
@@ -91,7 +92,7 @@ export class CursorSaver {
         if (isOutage?.() === true) giveUpAtMs = nowMs + patienceMs
         if (!isPlatformError(error) || !PASSING.has(error.code) || nowMs >= giveUpAtMs) throw error
         const pauseMs = Math.min(Math.max((nowMs - beganMs) / 4, RETRY_MS_MIN), RETRY_MS_MAX)
-        await new Promise<void>((resolve) => this.#clock.after(pauseMs, resolve))
+        await sleep(this.#clock, pauseMs)
       }
     }
   }

@@ -4,6 +4,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { Ports } from '#base/port/ports'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { sleep } from '#base/pace/sleep'
 
 const PAGE_BYTES = 256 * 1024
 /** Pages of one log before the next log is served. Switching more often would evict unpacked records before they are used. */
@@ -67,7 +68,7 @@ export class DeferredReads {
         for (const batch of batches) outlet.deliver(batch)
         backlog.next = next
         await new Promise<void>((resolve) => clock.endOfTurn(resolve))
-        while (outlet.isCongested()) await new Promise<void>((resolve) => clock.after(BACKPRESSURE_MS, resolve))
+        while (outlet.isCongested()) await sleep(clock, BACKPRESSURE_MS)
       }
       return true
     } catch (error) {

@@ -3,6 +3,7 @@
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { sleep } from '#base/pace/sleep'
 
 /** Topics that one measurement tells apart. */
 const TOPICS_MAX = 100_000
@@ -44,7 +45,7 @@ export class TopicTraffic {
     const counter = new TopicCounter(filter)
     const begunMs = this.#clock.monotonic()
     this.#counters.push(counter)
-    await new Promise<void>((resolve) => void this.#clock.after(durationMs, resolve))
+    await sleep(this.#clock, durationMs)
     this.#counters.splice(this.#counters.indexOf(counter), 1)
     return { topics: counter.topics, isMore: counter.isMore, seconds: (this.#clock.monotonic() - begunMs) / 1000 }
   }

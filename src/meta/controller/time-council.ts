@@ -12,6 +12,7 @@ import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import { FieldReader } from '../codec/field/field-reader.ts'
 import { FieldWriter } from '../codec/field/field-writer.ts'
 import { type ClusterClock, DIFFERENCE_MS_MAX } from './cluster-clock.ts'
+import { sleep } from '#base/pace/sleep'
 
 const SERVICE = 'Time'
 const METHOD = 'agree'
@@ -74,7 +75,7 @@ export class TimeCouncil implements Component {
   async start(): Promise<void> {
     const giveUpAtMs = this.#clock.monotonic() + START_MS_MAX
     while (!(await this.#ask()) && this.#clock.monotonic() < giveUpAtMs && !this.#isStopped)
-      await new Promise<void>((resolve) => this.#clock.after(START_INTERVAL_MS, resolve))
+      await sleep(this.#clock, START_INTERVAL_MS)
     this.#askLater()
   }
 

@@ -23,6 +23,7 @@ import type {
 import { KvWrites } from '../kv/kv-writes.ts'
 import { AttemptSession } from './attempt-session.ts'
 import { ClusterKvWatch } from './cluster-kv-watch.ts'
+import { sleep } from '#base/pace/sleep'
 
 const DEADLINE_MS = 10_000
 const RETRY_DELAY_MS = 50
@@ -114,7 +115,7 @@ export class ClusterKvClient extends KvWrites implements KvClient {
         if (this.#clock.monotonic() + RETRY_DELAY_MS >= giveUpAtMs) throw trace.unknown ? unknownBecause(error) : error
       }
       // Once around without a pause: most failures are those of one node.
-      if (failures % this.#order.length === 0) await new Promise<void>((resolve) => this.#clock.after(RETRY_DELAY_MS, resolve))
+      if (failures % this.#order.length === 0) await sleep(this.#clock, RETRY_DELAY_MS)
     }
   }
 

@@ -2,8 +2,9 @@
 // A watch that outlives the node that serves it: it goes on at another one, at the revision after the last it was told of (T13).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Clock, Timer } from '#base/port/clock'
+import type { Clock } from '#base/port/clock'
 import type { KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
+import { Sleeper } from '#base/pace/sleep'
 
 const RETRY_DELAY_MS = 50
 
@@ -11,19 +12,18 @@ export class ClusterKvWatch implements KvWatch {
   readonly #request: KvWatchRequest
   readonly #open: (request: KvWatchRequest) => KvWatch
   readonly #moveOn: () => void
-  readonly #clock: Clock
+  readonly #sleeper: Sleeper
   /** Everything up to here was told, by whichever node; undefined while none has said where the watch begins. */
   #told: KvRevision | undefined
   #watch: KvWatch | undefined
   #closed = false
-  #pause: { readonly timer: Timer; readonly end: () => void } | undefined
 
   constructor(request: KvWatchRequest, open: (request: KvWatchRequest) => KvWatch, moveOn: () => void, clock: Clock) {
     this.#request = request
     this.#told = request.fromRevision === undefined ? undefined : request.fromRevision - 1
     this.#open = open
     this.#moveOn = moveOn
-    this.#clock = clock
+    this.#sleeper = new Sleeper(clock)
   }
 
   async next(): Promise<KvWatchMessage | undefined> {
@@ -43,7 +43,7 @@ export class ClusterKvWatch implements KvWatch {
       this.#watch?.close()
       this.#watch = undefined
       this.#moveOn()
-      await this.#rest()
+      if (!this.#closed) await this.#sleeper.sleep(RETRY_DELAY_MS)
     }
     return undefined
   }
@@ -51,8 +51,7 @@ export class ClusterKvWatch implements KvWatch {
   close(): void {
     this.#closed = true
     this.#watch?.close()
-    this.#pause?.timer.cancel()
-    this.#pause?.end()
+    this.#sleeper.wake()
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<KvWatchMessage> {
@@ -61,14 +60,6 @@ export class ClusterKvWatch implements KvWatch {
     } finally {
       this.close()
     }
-  }
-
-  async #rest(): Promise<void> {
-    if (this.#closed) return
-    await new Promise<void>((end) => {
-      this.#pause = { timer: this.#clock.after(RETRY_DELAY_MS, end), end }
-    })
-    this.#pause = undefined
   }
 }
 

@@ -12,6 +12,7 @@ import type { Logger } from '#base/port/logger'
 import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
 import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient, type TopicTable } from '#contract/client/topic-settings-client'
+import { sleep } from '#base/pace/sleep'
 
 type Follower = (entries: readonly TopicEntry[]) => void
 
@@ -133,7 +134,7 @@ export class TopicSettingsService implements TopicSettingsClient {
         if (!isPlatformError(error)) throw error
         if (this.#stopped) return
         this.#logger.log('warn', 'changes of topic settings are not seen for now, trying again', { error: messageOf(error) })
-        await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
+        await sleep(this.#clock, RETRY_MS)
       }
     }
   }

@@ -5,6 +5,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
+import { sleep } from '#base/pace/sleep'
 
 const AGAIN_MS = 250
 
@@ -69,7 +70,7 @@ export class PatientDisk implements Disk {
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.diskFull)) throw error
         await this.#onFull()
-        await new Promise<void>((resolve) => this.#clock.after(AGAIN_MS, resolve))
+        await sleep(this.#clock, AGAIN_MS)
       }
     }
   }

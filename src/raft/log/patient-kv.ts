@@ -7,6 +7,7 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
 import type { OnFull } from './patient-disk.ts'
+import { sleep } from '#base/pace/sleep'
 
 const AGAIN_MS = 250
 /** The disk is looked at after so many bytes, or so much time, whichever comes first. */
@@ -84,7 +85,7 @@ export class PatientKv implements Kv {
     while (await this.#isFull()) {
       this.#waiting ??= []
       await this.#onFull()
-      await new Promise<void>((resolve) => this.#clock.after(AGAIN_MS, resolve))
+      await sleep(this.#clock, AGAIN_MS)
     }
     this.#seenMs = this.#clock.monotonic()
     this.#isLooking = false

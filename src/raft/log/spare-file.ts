@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
+import { sleep } from '#base/pace/sleep'
 
 const NAME = 'spare'
 const CHECK_MS = 1_000
@@ -108,7 +109,7 @@ export async function roomToStart({ disk, clock }: Pick<SparePorts, 'disk' | 'cl
     onWaiting(
       `the disk of ${disk.fullPath('')} is full: ${freeBytes} bytes are free, and a start takes ${needed}. The node starts as soon as there is room`,
     )
-    await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve))
+    await sleep(clock, CHECK_MS)
   }
 }
 

@@ -4,6 +4,7 @@
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { AppendRequest, GroupId } from '../core/message.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** A leader that is answered at all sends its whole window again, so none is answered for this time. */
 const REST_MS = 1_000
@@ -50,7 +51,7 @@ export class Intake {
   async *whenRoom(group: GroupId, chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
     for await (const chunk of chunks) {
       while (group >= this.#room.firstGroup && !this.#takes(chunk.length))
-        await new Promise<void>((resolve) => this.#clock.after(AGAIN_MS, resolve))
+        await sleep(this.#clock, AGAIN_MS)
       yield chunk
     }
   }

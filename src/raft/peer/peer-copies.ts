@@ -11,6 +11,7 @@ import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { GroupId, LogIndex, NodeId } from '../core/message.ts'
 import type { EntryCopies } from '../log-store.ts'
+import { sleep } from '#base/pace/sleep'
 
 const SERVICE = 'LogCopies'
 const CALL = 'entry'
@@ -95,7 +96,7 @@ export class PeerCopies implements EntryCopies {
         }
       }
       if (clock.monotonic() >= giveUpAtMs) return undefined
-      if (silent.length > 0) await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))
+      if (silent.length > 0) await sleep(clock, RETRY_MS)
       asked = silent
     }
     return undefined

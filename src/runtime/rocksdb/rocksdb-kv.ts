@@ -19,6 +19,7 @@ import { type PairJudge, RocksdbIterator } from './rocksdb-iterator.ts'
 import { checkTables, listTables } from './rocksdb-table.ts'
 import { PairVerifier } from './rocksdb-verifier.ts'
 import { RocksdbWriter } from './rocksdb-writer.ts'
+import { sleep } from '#base/pace/sleep'
 
 const MIB = 1024 * 1024
 const OPEN_OPTIONS = { cacheSize: 8 * MIB, compression: true } as const
@@ -192,7 +193,7 @@ export class RocksdbKv implements Kv {
   }
 
   async #reopen(space: StoreSpace, written: number): Promise<level.Handle> {
-    await pause(this.#options, REOPEN_PAUSE_MS)
+    await sleep(this.#options.clock, REOPEN_PAUSE_MS)
     await space.untilEnough()
     this.#reopening = this.#replaceDatabase(written)
       .catch((error: Error) => void this.#guard.fail(storeError(this.#directory, 'reopen', error)))
@@ -206,7 +207,7 @@ export class RocksdbKv implements Kv {
 
   async #replaceDatabase(written: number): Promise<void> {
     await Promise.all(Array.from(this.#views, (view) => view.detach()))
-    while (this.#iterators.size > 0) await pause(this.#options, SCAN_POLL_MS)
+    while (this.#iterators.size > 0) await sleep(this.#options.clock, SCAN_POLL_MS)
     // The binding itself waits for gets and compactions that are under way.
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
     const { database, chainNumber } = await openWhenSpace(this.#directory, this.#options, [])
@@ -253,7 +254,7 @@ async function openWhenSpace(directory: string, options: LoadedOptions, tables: 
       return await openDatabase(directory, options, tables)
     } catch (error) {
       if (options.space === undefined || !isPlatformError(error, ERROR_CODES.diskFull)) throw error
-      await pause(options, REOPEN_PAUSE_MS)
+      await sleep(options.clock, REOPEN_PAUSE_MS)
       await options.space.untilEnough()
     }
   }
@@ -275,8 +276,6 @@ async function openDatabase(directory: string, options: LoadedOptions, tables: r
     throw error
   }
 }
-
-const pause = ({ clock }: RocksdbOptions, delayMs: number): Promise<void> => new Promise((resolve) => void clock.after(delayMs, resolve))
 
 function promised(directory: string, tried: string, call: (done: level.Done) => void): Promise<void> {
   return new Promise((resolve, reject) => {

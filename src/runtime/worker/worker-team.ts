@@ -8,6 +8,7 @@ import type { Logger } from '#base/port/logger'
 import type { Dealer, Dealt, Taker } from './dealer.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
 import type { WorkerFollower } from './worker-process.ts'
+import { backoffMs } from '#base/pace/backoff'
 
 /** A process that serves clients. */
 export interface Worker<C> extends Taker<C> {
@@ -34,14 +35,13 @@ export interface WorkerTeamOptions<W> {
 
 /** A worker that has served for so long did not end because of how it was started. */
 const SOUND_MS = 60_000
-const PAUSE_MS_MIN = 500
-const PAUSE_MS_MAX = 30_000
+const RESTART_BACKOFF = { initialMs: 500, maxMs: 30_000 }
 /** The node ends after 9.5 s. */
 const STOP_MS_MAX = 8_000
 
 /** How long a worker stays away that has ended so many times in a row soon after its start. Once may be an accident. */
 export const pauseMs = (failures: number): number =>
-  failures <= 1 ? 0 : Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.min(failures - 2, 10))
+  failures <= 1 ? 0 : backoffMs(RESTART_BACKOFF, failures - 2)
 
 /** The place of a worker, which its successors take over. */
 interface Post<W> {

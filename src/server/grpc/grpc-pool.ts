@@ -8,10 +8,12 @@ import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Random } from '#base/port/random'
 import { replacementOf } from '#base/replacement'
-import { Backoff } from './backoff.ts'
+import { Backoff } from '#base/pace/backoff'
 import { GrpcLink, type LinkOptions } from './grpc-link.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import { isDiskLost, type PeerRegistry } from './trust/peer-registry.ts'
+
+const RECONNECT_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 
 const COMPLAINT_INTERVAL_MS = 60_000
 
@@ -74,7 +76,7 @@ export class GrpcPool {
   }
 
   backoff(): Backoff {
-    return new Backoff(this.#ports.random)
+    return new Backoff(RECONNECT_BACKOFF, this.#ports.random)
   }
 
   /** A connection of one's own, to be closed by the caller. Rejects with `unreachable` or `refusedByPeer`. */

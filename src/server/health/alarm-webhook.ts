@@ -3,16 +3,18 @@
 import type { Alarm, AlarmName, Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import type { Clock, Timer } from '#base/port/clock'
+import type { Clock } from '#base/port/clock'
 import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { backoffMs } from '#base/pace/backoff'
+import { Sleeper } from '#base/pace/sleep'
 
 const ANSWER_MS_MAX = 5_000
 const ATTEMPTS_MAX = 5
 /** Before the second attempt; doubled before each further one. */
-const PAUSE_MS = 1_000
+const RETRY_BACKOFF = { initialMs: 1_000, maxMs: Number.POSITIVE_INFINITY }
 /** Statuses below 500 that can be another one the next time. */
 const PASSING: readonly number[] = [408, 425, 429]
 
@@ -29,16 +31,17 @@ export class AlarmWebhook implements Component {
   readonly #ports: WebhookPorts
   readonly #failures: Counter
   readonly #node: Pick<Config, 'nodeId' | 'clusterName'>
+  readonly #sleeper: Sleeper
   readonly #waiting = new Map<AlarmName, Alarm>()
   /** Empty: nobody is told. */
   #url: string
   #isSending = false
   #isStopped = false
-  #pause: { readonly timer: Timer; readonly end: () => void } | undefined
 
   constructor(ports: WebhookPorts, config: Config, alarms: Alarms) {
     this.#ports = { ...ports, logger: ports.logger.scope('alarm') }
     this.#failures = ports.metrics.counter('robustmq_alarm_webhook_failures_total', 'Alarms that alarm.webhook was not told of.')
+    this.#sleeper = new Sleeper(ports.clock)
     this.#node = config
     this.#url = config.alarm.webhook
     alarms.follow((alarm) => this.#tell(alarm))
@@ -48,8 +51,7 @@ export class AlarmWebhook implements Component {
 
   async stop(): Promise<void> {
     this.#isStopped = true
-    this.#pause?.timer.cancel()
-    this.#pause?.end()
+    this.#sleeper.wake()
   }
 
   reload({ alarm }: Config): void {
@@ -75,7 +77,7 @@ export class AlarmWebhook implements Component {
     const { http, logger } = this.#ports
     let problem = ''
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      if (attempt > 0) await this.#wait(PAUSE_MS * 2 ** (attempt - 1))
+      if (attempt > 0) await this.#sleeper.sleep(backoffMs(RETRY_BACKOFF, attempt - 1))
       // A newer state of the alarm takes its place.
       if (this.#isStopped || this.#waiting.has(alarm.name) || this.#url === '') return
       const headers = { 'content-type': 'application/json' }
@@ -87,12 +89,6 @@ export class AlarmWebhook implements Component {
     }
     this.#failures.add(1)
     logger.log('warn', 'alarm.webhook could not be told of an alarm', { alarm: alarm.name, problem })
-  }
-
-  #wait(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#pause = { timer: this.#ports.clock.after(delayMs, resolve), end: resolve }
-    })
   }
 
   /** `text` is what chat servers show of it. */

@@ -8,6 +8,7 @@ import type { Clock, Timer } from '#base/port/clock'
 import { parseJson } from '#base/text/json'
 import type { Feed } from '#contract/client/cluster/every-node'
 import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
+import { Sleeper } from '#base/pace/sleep'
 
 /** Values that wait for a slow reader. */
 const WAITING_MAX = 1_000
@@ -36,7 +37,7 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   #isClosed = false
   /** Nodes that have neither begun to tell nor failed. */
   readonly #beginning: Set<number>
-  #begun: (() => void) | undefined
+  readonly #sleeper: Sleeper
 
   /** `own`: what happens here, if that is wanted. */
   constructor(
@@ -47,6 +48,7 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
     follow: Follow,
   ) {
     this.#clock = clock
+    this.#sleeper = new Sleeper(clock)
     this.#feed = feed
     this.#follow = follow
     this.#hasOwn = own !== undefined
@@ -69,15 +71,8 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   }
 
   /** Resolves when nothing is missed any more of what happens at the nodes that answer. */
-  begun(): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.#beginning.size === 0) return resolve()
-      const timer = this.#clock.after(BEGIN_MS, resolve)
-      this.#begun = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
+  async begun(): Promise<void> {
+    if (this.#beginning.size > 0) await this.#sleeper.sleep(BEGIN_MS)
   }
 
   [Symbol.asyncIterator](): this {
@@ -126,7 +121,7 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   }
 
   #hasBegun(node: number): void {
-    if (this.#beginning.delete(node) && this.#beginning.size === 0) this.#begun?.()
+    if (this.#beginning.delete(node) && this.#beginning.size === 0) this.#sleeper.wake()
   }
 
   #ended(node: number, source: Source, error: PlatformError | undefined): void {

@@ -17,11 +17,12 @@ import { writePack } from '../pack/pack-writer.ts'
 import { formatPackName } from '../pack-name.ts'
 import { packedBefore } from './backlog.ts'
 import type { Sweeper } from './sweeper.ts'
+import { sleep } from '#base/pace/sleep'
+import { backoffMs } from '#base/pace/backoff'
 
 const READ_BYTES = 256 * 1024
 const STAMP_BYTES = 6
-const RETRY_MS_FIRST = 500
-const RETRY_MS_MAX = 15_000
+const RETRY_BACKOFF = { initialMs: 500, maxMs: 15_000 }
 /** While it waits to try again, it is asked so often whether the pack is still wanted. */
 const STEP_MS = 250
 
@@ -69,15 +70,15 @@ export class Packer {
   /** The same bytes under the same name until they are there, so that lost answers leave one object. False when the pack is not wanted any more. */
   async #put(archive: string, name: string, parts: readonly Buffer[], isWanted: () => boolean): Promise<boolean> {
     const { access, clock, random } = this.#context
-    for (let waitMs = RETRY_MS_FIRST; isWanted(); waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
+    for (let retry = 0; isWanted(); retry++) {
       try {
         await access.use(archive, 'writing', ({ store }) => store.put(name, parts))
         return true
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
       }
-      for (let leftMs = random.range(waitMs / 2, waitMs); leftMs > 0 && isWanted(); leftMs -= STEP_MS)
-        await new Promise<void>((resolve) => clock.after(STEP_MS, resolve))
+      for (let leftMs = backoffMs(RETRY_BACKOFF, retry, random); leftMs > 0 && isWanted(); leftMs -= STEP_MS)
+        await sleep(clock, STEP_MS)
     }
     return false
   }

@@ -13,6 +13,7 @@ import type { Pace } from '#raft'
 import { type Chunk, isRecordKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import { type DamagedPart, damagedEntries, damagedRuns } from './chunk-survey.ts'
+import { Sleeper } from '#base/pace/sleep'
 
 /** Between two rounds. */
 const ROUND_MS = 60_000
@@ -91,11 +92,12 @@ export class Scrubber {
   /** Read and not paid for by waiting. */
   #owedBytes = 0
   #rounds: Promise<void> | undefined
-  #wake: (() => void) | undefined
+  readonly #sleeper: Sleeper
 
   constructor(places: ScrubbedPlaces, ports: ScrubberPorts, metrics: ScrubberMetrics) {
     this.#places = places
     this.#ports = ports
+    this.#sleeper = new Sleeper(ports.clock)
     this.#metrics = metrics
   }
 
@@ -109,12 +111,12 @@ export class Scrubber {
   setRate(bytesPerSecond: number): void {
     this.#bytesPerSecond = bytesPerSecond
     if (this.#running && bytesPerSecond > 0) this.#rounds ??= this.#run()
-    this.#wake?.()
+    this.#sleeper.wake()
   }
 
   async stop(): Promise<void> {
     this.#running = false
-    this.#wake?.()
+    this.#sleeper.wake()
     await this.#rounds
   }
 
@@ -194,7 +196,7 @@ export class Scrubber {
     try {
       while (this.#running) {
         if (this.#bytesPerSecond > 0) await this.#round()
-        await this.#sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_OF_ROUND))
+        await this.#sleeper.sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_OF_ROUND))
       }
     } catch (error) {
       if (this.#running || !isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error as Error)
@@ -319,11 +321,11 @@ export class Scrubber {
     this.#metrics.bytes.add(bytes)
     this.#owedBytes += bytes
     while (this.#running && this.#owedBytes >= this.#burstBytes) {
-      if (this.#bytesPerSecond === 0) await this.#sleep(ROUND_MS)
+      if (this.#bytesPerSecond === 0) await this.#sleeper.sleep(ROUND_MS)
       else {
         const waitMs = Math.max(1, (this.#owedBytes * 1000) / this.#bytesPerSecond)
         this.#owedBytes = 0
-        await this.#sleep(waitMs)
+        await this.#sleeper.sleep(waitMs)
       }
     }
     if (!this.#running) throw new PlatformError(ERROR_CODES.stopping, 'the verification of stored data ends with the node')
@@ -332,18 +334,6 @@ export class Scrubber {
   /** While the rate is 0 nothing more is read. */
   get #burstBytes(): number {
     return Math.min((this.#bytesPerSecond * BURST_MS) / 1000, BURST_BYTES_MAX)
-  }
-
-  /** Ends early with a change of the rate, and with the node. */
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#ports.clock.after(ms, () => this.#wake?.())
-      this.#wake = () => {
-        this.#wake = undefined
-        timer.cancel()
-        resolve()
-      }
-    })
   }
 }
 

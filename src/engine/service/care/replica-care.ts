@@ -8,6 +8,7 @@ import type { LogId } from '#contract/client/engine-client'
 import { Filling, type WholeReplica } from '../../log/replica/filling.ts'
 import type { PartialReplica } from '../../log/replica/holding-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
+import { sleep } from '#base/pace/sleep'
 
 const ROUND_MS = 1_000
 /** Other work of the nodes goes on beside it. */
@@ -102,7 +103,7 @@ export class ReplicaCare {
       }
       bytes += step
       const aheadMs = (bytes / BYTES_PER_SECOND) * 1000 - (this.#clock.monotonic() - beganMs)
-      if (aheadMs > 0) await new Promise<void>((resolve) => this.#clock.after(aheadMs, resolve))
+      if (aheadMs > 0) await sleep(this.#clock, aheadMs)
     }
   }
 }

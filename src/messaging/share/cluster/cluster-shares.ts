@@ -24,6 +24,7 @@ import { type HandedOver, holdingsHandler, LeftBehinds, NOTHING_LEFT, withoutSes
 import { ShareDesk } from './share-desk.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** What a broker of a cluster has for its shared groups. */
 export interface ShareSide {
@@ -308,7 +309,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
       }
       if (this.#clock.monotonic() >= giveUpAtMs)
         throw new PlatformError(ERROR_CODES.notReady, `no broker hands out the messages of '${name}'; try again`)
-      await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
+      await sleep(this.#clock, RETRY_MS)
     }
   }
 

@@ -23,6 +23,7 @@ import {
   tell,
   tellLasting,
 } from './share-wire.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** Groups that are taken over within this time are asked about together. */
 const GATHER_MS = 20
@@ -95,7 +96,7 @@ export class LeftBehinds {
 
   #ask(): Question {
     const here = new Map<string, HandedOver>()
-    const answer = new Promise<void>((resolve) => this.#clock.after(GATHER_MS, resolve)).then(() => {
+    const answer = sleep(this.#clock, GATHER_MS).then(() => {
       this.#next = undefined
       return this.#gather(here)
     })

@@ -9,6 +9,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import type { KvAction, KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
+import { Sleeper, sleep } from '#base/pace/sleep'
 
 const VERSION = 1
 const RETRY_MS = 1_000
@@ -44,13 +45,14 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   #stopped = false
   #isInterrupted = false
   /** Ends the pause between two attempts to read for the first time. */
-  #resume: () => void = () => {}
+  readonly #sleeper: Sleeper
 
   constructor(name: string, read: (value: unknown) => Entry | undefined, kv: KvClient, clock: Clock, logger: Logger) {
     this.#name = name
     this.#read = read
     this.#kv = kv
     this.#clock = clock
+    this.#sleeper = new Sleeper(clock)
     this.#logger = logger
     this.#prefix = `table/${name}/`
     // '.' is the character before '/', and '0' the one behind it.
@@ -118,7 +120,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   /** A `follow` that waits for a leader ends soon, by a rejection. */
   interrupt(): void {
     this.#isInterrupted = true
-    this.#resume()
+    this.#sleeper.wake()
   }
 
   stop(): void {
@@ -154,20 +156,10 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
         return await this.#load()
       } catch (error) {
         if (!isPlatformError(error) || this.#clock.monotonic() >= giveUpAtMs) throw error
-        if (!this.#isInterrupted) await this.#pause()
+        if (!this.#isInterrupted) await this.#sleeper.sleep(RETRY_MS)
         if (this.#isInterrupted) throw error
       }
     }
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#clock.after(RETRY_MS, resolve)
-      this.#resume = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
   }
 
   /** Reads everything. Returns the names that differ from what was known. */
@@ -210,7 +202,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
         if (!isPlatformError(error)) throw error
         if (this.#stopped) return
         this.#logger.log('warn', 'changes of a table are not seen for now, trying again', { table: this.#name, error: messageOf(error) })
-        await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
+        await sleep(this.#clock, RETRY_MS)
       }
     }
   }

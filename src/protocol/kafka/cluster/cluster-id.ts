@@ -3,6 +3,7 @@
 import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import { sleep } from '#base/pace/sleep'
 
 const ENTRY = 'id'
 const RETRY_MS = 100
@@ -22,7 +23,7 @@ export async function loadClusterId(
       if (!isPlatformError(error)) throw error
       return false
     })
-    if (!isAdded) await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))
+    if (!isAdded) await sleep(clock, RETRY_MS)
   }
   return table.entries.get(ENTRY) ?? ''
 }

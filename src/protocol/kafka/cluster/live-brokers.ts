@@ -12,6 +12,7 @@ import type { Caller } from '../service.ts'
 import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'
 import type { BrokerAddress, Brokers } from './brokers.ts'
 import { loadClusterId } from './cluster-id.ts'
+import { sleep } from '#base/pace/sleep'
 
 interface Greeting {
   readonly node: number
@@ -189,7 +190,7 @@ export class LiveBrokers implements Brokers, Component {
     if (reply !== undefined) return
     const isInDoubt = (): boolean => this.#live.includes(node) && (this.#peers.get(node)?.round ?? 0) <= round
     for (let looks = 0; looks < CHECK.looksMax && !this.#isStopped && isInDoubt(); looks++)
-      await new Promise<void>((resolve) => this.#context.ports.clock.after(CHECK.pauseMs, resolve))
+      await sleep(this.#context.ports.clock, CHECK.pauseMs)
   }
 
   /**

@@ -14,6 +14,7 @@ import type { GroupLimits } from './core/membership.ts'
 import { OffsetTable } from './core/offset-table.ts'
 import { missedSince } from './core/predecessor.ts'
 import type { GroupRecord, TakenGroup } from './store/group-store.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** The coordinator, as its groups see it. */
 export interface GroupHost {
@@ -189,7 +190,7 @@ export class HeldGroup {
   async #save(): Promise<void> {
     const { clock } = this.#host.ports
     const pauseMs = this.#nextSaveMs - clock.monotonic()
-    if (pauseMs > 0) await new Promise<void>((resolve) => clock.after(pauseMs, resolve))
+    if (pauseMs > 0) await sleep(clock, pauseMs)
     const members = this.#haveMembersChanged ? { snapshot: this.#members.snapshot(), emptySinceMs: this.#emptySinceMs } : undefined
     this.#haveMembersChanged = this.#isSaveWaiting = false
     const bytes = await this.#record.save(this.offsets.takeChanges(), members)

@@ -44,6 +44,7 @@ import { SessionResends } from './session-resends.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { SharedSubscriptions } from './shared-subscriptions.ts'
 import { traceDelivery } from './traced-delivery.ts'
+import { sleep } from '#base/pace/sleep'
 
 const READ_BYTES_MIN = 4 * 1024
 const READ_BYTES_MAX = 256 * 1024
@@ -417,7 +418,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   async giveUp(): Promise<void> {
     this.link.hush()
     const { clock } = this.context
-    await Promise.race([this.inbound.emptied(), new Promise<void>((resolve) => clock.after(SETTLE_MS, resolve))])
+    await Promise.race([this.inbound.emptied(), sleep(clock, SETTLE_MS)])
     await this.takenOver()
   }
 

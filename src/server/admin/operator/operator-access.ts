@@ -15,6 +15,7 @@ import type { Caller } from '#contract/http/route'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
+import { sleep } from '#base/pace/sleep'
 
 /** Slows the guessing of passwords down. */
 export interface LoginGuard {
@@ -104,7 +105,7 @@ export class OperatorAccess implements Component {
   async login(userName: string, password: string, address: string): Promise<Login> {
     this.#requireStarted()
     const login = await this.#attempt(userName, password, address)
-    if (login.kind === 'throttled') await new Promise<void>((resolve) => void this.#ports.clock.after(THROTTLED_MS, resolve))
+    if (login.kind === 'throttled') await sleep(this.#ports.clock, THROTTLED_MS)
     return login
   }
 
