@@ -5,6 +5,7 @@ import { BROKER_NODES_FROM, onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
 import type { Logger } from '#base/port/logger'
@@ -13,7 +14,6 @@ import { createOperatorClient, type OperatorClient } from '#server'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { withHealth } from '../wiring/waiting-health.ts'
 import { linkOptions } from './cluster-grpc.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** Deadline of one call that a joining node makes. */
 export const ADMISSION_MS = 10_000

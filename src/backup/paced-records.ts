@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes records of pairs of the store, at a pace that leaves most of the loop to the clients of the node.
+
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
 import { type BackupWriter, encodePairs } from './backup-format.ts'
 import type { Census } from './census.ts'
-import { sleep } from '#base/pace/sleep'
 
 export const RECORD_BYTES = 256 * 1024
 /** For each part of the time that a backup takes, so many are left to others. */

@@ -6,6 +6,7 @@ import { must } from '#base/assert'
 import { isAssignedEngine, isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
@@ -22,7 +23,6 @@ import {
 } from './cluster-look.ts'
 import { isRunning, lackIn, logsStillWith, rejoinObjection, reuseObjection } from './cluster-rejoin.ts'
 import { nodesInWords, stepAfterAdd, stepAfterPromote } from './next-step.ts'
-import { sleep } from '#base/pace/sleep'
 
 export interface ChangeOptions {
   readonly timeoutMs: number

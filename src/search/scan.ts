@@ -4,6 +4,7 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { within } from '#base/pace/deadline'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
@@ -12,7 +13,6 @@ import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
 import type { Criteria, Grouping, JobRecords, Matches, SieveJob, SieveResults, Sums } from './sieve-job.ts'
 import type { SieveThread } from './sieve-thread.ts'
-import { sleep } from '#base/pace/sleep'
 
 export interface ScanGround {
   readonly clock: Clock

@@ -7,11 +7,11 @@ import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { answerInTurn } from './answer-in-turn.ts'
 import { limitConnections } from './connection-limit.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** Against peers that open connections and say little: health checks and scrapes are few and short. */
 const LIMITS = {

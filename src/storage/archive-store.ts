@@ -5,12 +5,12 @@ import { isSame } from '#base/config/reload'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import { untilAborted } from '#base/pace/until-aborted'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
 import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, type Place, unreachable } from './backend.ts'
 import { openBackend } from './open-backend.ts'
 import { readPlace, withoutSecrets } from './place.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** A call has the `timeout` of the table for each of so many bytes. */
 const BYTES_OF_TIMEOUT = 4 * 1024 * 1024

@@ -9,6 +9,7 @@ import type { Config } from '#base/config/schema'
 import { SHARED_NUMBERS } from '#base/config/shared-numbers'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Disk } from '#base/port/disk'
 import type { Kv } from '#base/port/kv'
 import { replaceFile } from '#base/replace-file'
@@ -23,7 +24,6 @@ import { aboutNode, openCensus } from '../../wiring/backup-source.ts'
 import { SILENT } from '../../wiring/silent-logger.ts'
 import { restoreInto } from '../restore.ts'
 import { requireNoQuorum } from './quorum-check.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** What ties a data directory to its cluster. Everything else in it, such as secrets, stays where it is. */
 const CLUSTER_DATA = [...REPLICA_ENTRIES, REFUSAL_FILE, 'admission']

@@ -4,6 +4,7 @@
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { backoffMs } from '#base/pace/backoff'
 import { Rounds } from '#base/pace/rounds'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
@@ -13,7 +14,6 @@ import { type BackupHead, BackupWriter } from '../backup-format.ts'
 import type { Census } from '../census.ts'
 import { pairRecords } from '../paced-records.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
-import { backoffMs } from '#base/pace/backoff'
 
 /** What a snapshot is made of. */
 export interface SnapshotSource {

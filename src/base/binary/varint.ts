@@ -19,3 +19,7 @@ export function writeVarint(into: Buffer, value: number, at: number): number {
   into[next++] = rest
   return next
 }
+
+/** Maps signed to unsigned integers so that small magnitudes stay short: 0, -1, 1, -2 become 0, 1, 2, 3. */
+export const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
+export const unzigzag = (value: number): number => (value % 2 === 1 ? -(value + 1) / 2 : value / 2)

@@ -2,8 +2,8 @@
 // Slows down the guessing of passwords: after some wrong ones in a row for a user name from an address, the next attempt has to wait, longer after each.
 // Attempts that come together are looked at together only as far as all of them may be wrong; the others wait for what becomes of those.
 import { assert } from '#base/assert'
-import type { Clock } from '#base/port/clock'
 import { backoffMs } from '#base/pace/backoff'
+import type { Clock } from '#base/port/clock'
 
 export interface ThrottleSettings {
   /** Wrong passwords before the first wait; 0 turns it off. */

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends spans to a collector: OTLP over HTTP in JSON (opentelemetry.io/docs/specs/otlp). What a slow collector does not take is dropped and counted; nobody waits for it.
+
+import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { VERSION } from '#base/version'
-import { sleep } from '#base/pace/sleep'
 
 export interface Span {
   readonly traceId: string

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A load from its first connection to its last: connects, subscribes, publishes at a rate, waits for what is owed, and counts.
+
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { BenchClient, type BenchEvents } from './bench-client.ts'
 import type { Load } from './bench-options.ts'
 import { type Login, type PublishTemplate, publishTemplate } from './bench-packets.ts'
 import type { BenchShell, SocketAddress } from './bench-shell.ts'
 import { Delays } from './delays.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** What has been counted so far. */
 export interface Figures {

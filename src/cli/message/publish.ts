@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq pub`: publishes a text, a file, or what comes in on standard input.
+
+import { sleep } from '#base/pace/sleep'
 import type { Address } from './connection.ts'
 import type { Given } from './message-line.ts'
 import { messagePropertiesOf } from './message-properties.ts'
 import type { Message, MessageShell, MqttClient } from './mqtt-client.ts'
 import { wrong } from './wrong-use.ts'
-import { sleep } from '#base/pace/sleep'
 
 const SOURCES: ReadonlyMap<string, string> = new Map([
   ['message', '-m TEXT'],

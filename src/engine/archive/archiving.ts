@@ -2,6 +2,7 @@
 // All that a node which keeps records does with archives. Each kind of work goes on by itself in each archive, so a backend that hangs holds up nothing else.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { NodeId } from '#base/port/peer-transport'
@@ -28,7 +29,6 @@ import { Packer } from './write/packer.ts'
 import { Packing } from './write/packing.ts'
 import { SeriesKeeper } from './write/series-keeper.ts'
 import { Sweeper } from './write/sweeper.ts'
-import { sleep } from '#base/pace/sleep'
 
 const ROUND_MS = 500
 /** Work that has failed rests for so long. */

@@ -2,6 +2,7 @@
 // Reads records that this node does not keep from the nodes that do: first from the leader of the log, which has all that was committed.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
@@ -27,7 +28,6 @@ import {
   encodeReadRequest,
   READ_CALL,
 } from './read-wire.ts'
-import { sleep } from '#base/pace/sleep'
 
 export type LogReads = Pick<EngineClient, 'read' | 'readKey' | 'fetch' | 'positionAt'> & WholeReplica
 

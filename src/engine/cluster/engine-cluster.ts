@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
@@ -21,7 +22,6 @@ import { type BrokerLives, encodeFences, FENCE_CALL, Fences } from './fences.ts'
 import { createLogService, encodePlace, fenceHere, type LedLogs, RETAINED_CALL } from './log-service.ts'
 import { type MemoryLogs, Passing } from './passing.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
-import { sleep } from '#base/pace/sleep'
 
 export interface EngineClusterOptions {
   readonly node: NodeId

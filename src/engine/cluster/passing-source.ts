@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Another node, which passes on to this one what its clients publish and nobody stores. It is told which topics are wanted here: all filters when the stream begins, then each change.
+
+import { Backoff } from '#base/pace/backoff'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
@@ -7,7 +9,6 @@ import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
 import { decodePassed, encodeChange, encodeProbing, type FilterChange } from './passing-wire.ts'
-import { Backoff } from '#base/pace/backoff'
 
 export const PASSING_STREAM = 'pass'
 

@@ -3,14 +3,14 @@
 // A record is acknowledged only after its value is there (Q1). After a restart everything from the watermark on is written again; the higher position wins.
 
 import { isPlatformError, messageOf } from '#base/error'
+import { backoffMs } from '#base/pace/backoff'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient, RetainedWrite } from '#contract/client/meta-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { RetainedConfirmations } from './retained-confirmations.ts'
-import { sleep } from '#base/pace/sleep'
-import { backoffMs } from '#base/pace/backoff'
 
 const CALL_WRITES_MAX = 1024
 const CALL_BYTES_MAX = 1024 * 1024

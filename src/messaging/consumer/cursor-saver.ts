@@ -2,11 +2,11 @@
 // Saves the cursors of sessions: those that moved every 100 ms, and at once when somebody waits for it (D5).
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { Cursor } from '#contract/record/session'
-import { sleep } from '#base/pace/sleep'
 
 export interface CursorSource {
   readonly uid: number

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads deferred packed records for QoS 0 subscribers, which have no cursor of their own. A backlog is a position in a log, so it holds no messages (D-995).
 import { isPlatformError, messageOf } from '#base/error'
+import { sleep } from '#base/pace/sleep'
 import type { Ports } from '#base/port/ports'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { sleep } from '#base/pace/sleep'
 
 const PAGE_BYTES = 256 * 1024
 /** Pages of one log before the next log is served. Switching more often would evict unpacked records before they are used. */

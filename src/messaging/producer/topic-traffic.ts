@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // How many messages are published to each topic, counted only while somebody asks. Otherwise it costs a glance at an empty list for each batch.
+
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { sleep } from '#base/pace/sleep'
 
 /** Topics that one measurement tells apart. */
 const TOPICS_MAX = 100_000

@@ -5,6 +5,7 @@
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
@@ -12,7 +13,6 @@ import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import { FieldReader } from '../codec/field/field-reader.ts'
 import { FieldWriter } from '../codec/field/field-writer.ts'
 import { type ClusterClock, DIFFERENCE_MS_MAX } from './cluster-clock.ts'
-import { sleep } from '#base/pace/sleep'
 
 const SERVICE = 'Time'
 const METHOD = 'agree'
@@ -74,8 +74,7 @@ export class TimeCouncil implements Component {
   /** Sessions that ended while this node was away are judged by its clock as soon as it has started. */
   async start(): Promise<void> {
     const giveUpAtMs = this.#clock.monotonic() + START_MS_MAX
-    while (!(await this.#ask()) && this.#clock.monotonic() < giveUpAtMs && !this.#isStopped)
-      await sleep(this.#clock, START_INTERVAL_MS)
+    while (!(await this.#ask()) && this.#clock.monotonic() < giveUpAtMs && !this.#isStopped) await sleep(this.#clock, START_INTERVAL_MS)
     this.#askLater()
   }
 

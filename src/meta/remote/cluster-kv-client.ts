@@ -4,6 +4,7 @@
 import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type {
@@ -23,7 +24,6 @@ import type {
 import { KvWrites } from '../kv/kv-writes.ts'
 import { AttemptSession } from './attempt-session.ts'
 import { ClusterKvWatch } from './cluster-kv-watch.ts'
-import { sleep } from '#base/pace/sleep'
 
 const DEADLINE_MS = 10_000
 const RETRY_DELAY_MS = 50

@@ -2,9 +2,9 @@
 // A watch that outlives the node that serves it: it goes on at another one, at the revision after the last it was told of (T13).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
-import { Sleeper } from '#base/pace/sleep'
 
 const RETRY_DELAY_MS = 50
 

@@ -7,12 +7,12 @@ import { formatProblem } from '#base/config/problem'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
 import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient, type TopicTable } from '#contract/client/topic-settings-client'
-import { sleep } from '#base/pace/sleep'
 
 type Follower = (entries: readonly TopicEntry[]) => void
 

@@ -3,9 +3,9 @@
 // lost and nobody has to end the process for a disk that somebody else has filled. A sync that fails is not tried again: what it has left is unknown (R48).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
-import { sleep } from '#base/pace/sleep'
 
 const AGAIN_MS = 250
 

@@ -3,11 +3,11 @@
 // that is kept free here is what that takes. Writes wait in their order; reads go on.
 import { metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError } from '#base/error'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
 import type { OnFull } from './patient-disk.ts'
-import { sleep } from '#base/pace/sleep'
 
 const AGAIN_MS = 250
 /** The disk is looked at after so many bytes, or so much time, whichever comes first. */

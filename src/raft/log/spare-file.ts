@@ -5,10 +5,10 @@ import type { Component } from '#base/component'
 import { diskLimits, metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
-import { sleep } from '#base/pace/sleep'
 
 const NAME = 'spare'
 const CHECK_MS = 1_000

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns away the entries and snapshots for which the disk has no room, before a write waits for it and holds up all groups of its log store. To the leader that is a message
 // which was lost: it sends the entries again. Heartbeats, votes and small entries pass, so the node stays a member that can make room.
+
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { AppendRequest, GroupId } from '../core/message.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** A leader that is answered at all sends its whole window again, so none is answered for this time. */
 const REST_MS = 1_000
@@ -50,8 +51,7 @@ export class Intake {
   /** The chunks of a snapshot, each when there is room for it. */
   async *whenRoom(group: GroupId, chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
     for await (const chunk of chunks) {
-      while (group >= this.#room.firstGroup && !this.#takes(chunk.length))
-        await sleep(this.#clock, AGAIN_MS)
+      while (group >= this.#room.firstGroup && !this.#takes(chunk.length)) await sleep(this.#clock, AGAIN_MS)
       yield chunk
     }
   }

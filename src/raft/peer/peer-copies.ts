@@ -6,12 +6,12 @@
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { GroupId, LogIndex, NodeId } from '../core/message.ts'
 import type { EntryCopies } from '../log-store.ts'
-import { sleep } from '#base/pace/sleep'
 
 const SERVICE = 'LogCopies'
 const CALL = 'entry'

@@ -8,12 +8,13 @@
 // Kinds are never given to anything else. Another order of fields, or another field, is another version.
 
 import { assertNever } from '#base/assert'
+import { ByteReader } from '#base/binary/byte-reader'
 import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendResponse, ConfState, Entry, EntryKind, Message, NodeId, SnapshotOffer } from '../core/message.ts'
 import type { ConsensusMessage, PeerMessage, PeerRefusal, ProposeResponse, ReadResponse, SnapshotHeader } from './peer-message.ts'
-import { malformed, WireCounter, WireReader, type WireSink, WireWriter } from './wire-bytes.ts'
+import { WireCounter, type WireSink, WireWriter } from './wire-bytes.ts'
 
 const VERSION = 1
 
@@ -61,8 +62,8 @@ export function decodeFrame(frame: Buffer, from: NodeId, to: NodeId): readonly P
 export function encodeSnapshotHeader({ group, offer }: SnapshotHeader): Buffer {
   const header = encode((sink) => {
     sink.uint8(VERSION)
-    sink.uint(group)
-    sink.uint(offer.term)
+    sink.varint(group)
+    sink.varint(offer.term)
     putOffer(sink, offer)
   })
   return asOneBuffer(header)
@@ -71,9 +72,9 @@ export function encodeSnapshotHeader({ group, offer }: SnapshotHeader): Buffer {
 /** Throws as `decodeFrame` does. */
 export function decodeSnapshotHeader(header: Buffer, from: NodeId, to: NodeId): SnapshotHeader {
   const reader = openFrame(header)
-  const group = reader.uint()
-  const offer = takeOffer(reader, { from, to, term: reader.uint() })
-  if (reader.remaining > 0) throw malformed('there is more than one header')
+  const group = reader.varint()
+  const offer = takeOffer(reader, { from, to, term: reader.varint() })
+  reader.end()
   return { group, offer }
 }
 
@@ -85,8 +86,8 @@ function encode(put: (sink: WireSink) => void): Gathered {
   return writer.finish()
 }
 
-function openFrame(frame: Buffer): WireReader {
-  const reader = new WireReader(frame)
+function openFrame(frame: Buffer): ByteReader {
+  const reader = new ByteReader(frame, malformed)
   const version = reader.uint8()
   if (version === VERSION) return reader
   throw new PlatformError(ERROR_CODES.dataVersion, `another node sends frames of version ${version}, this one reads version ${VERSION}`, {
@@ -96,28 +97,28 @@ function openFrame(frame: Buffer): WireReader {
 
 function putPeerMessage(sink: WireSink, peerMessage: PeerMessage): void {
   sink.uint8(peerMessage.kind === 'consensus' ? KIND[peerMessage.message.kind] : KIND[peerMessage.kind])
-  sink.uint(peerMessage.group)
+  sink.varint(peerMessage.group)
   switch (peerMessage.kind) {
     case 'consensus':
       putMessage(sink, peerMessage.message)
       return
     case 'proposeRequest':
-      sink.uint(peerMessage.request)
-      sink.bytes(peerMessage.data)
+      sink.varint(peerMessage.request)
+      sink.varBytes(peerMessage.data)
       return
     case 'proposeResponse':
-      sink.uint(peerMessage.request)
+      sink.varint(peerMessage.request)
       putProposeOutcome(sink, peerMessage.outcome)
       return
     case 'readRequest':
-      sink.uint(peerMessage.request)
+      sink.varint(peerMessage.request)
       return
     case 'readResponse':
-      sink.uint(peerMessage.request)
+      sink.varint(peerMessage.request)
       putReadOutcome(sink, peerMessage.outcome)
       return
     case 'stateHash':
-      sink.uint(peerMessage.index)
+      sink.varint(peerMessage.index)
       sink.uint32(peerMessage.hash)
       return
     default:
@@ -125,62 +126,66 @@ function putPeerMessage(sink: WireSink, peerMessage: PeerMessage): void {
   }
 }
 
-function takePeerMessage(reader: WireReader, from: NodeId, to: NodeId): PeerMessage {
+function takePeerMessage(reader: ByteReader, from: NodeId, to: NodeId): PeerMessage {
   const kind = reader.uint8()
-  const group = reader.uint()
+  const group = reader.varint()
   switch (kind) {
     case KIND.proposeRequest:
-      return { kind: 'proposeRequest', group, request: reader.uint(), data: reader.bytes() }
+      return { kind: 'proposeRequest', group, request: reader.varint(), data: reader.varBytes() }
     case KIND.proposeResponse:
-      return { kind: 'proposeResponse', group, request: reader.uint(), outcome: takeProposeOutcome(reader) }
+      return { kind: 'proposeResponse', group, request: reader.varint(), outcome: takeProposeOutcome(reader) }
     case KIND.readRequest:
-      return { kind: 'readRequest', group, request: reader.uint() }
+      return { kind: 'readRequest', group, request: reader.varint() }
     case KIND.readResponse:
-      return { kind: 'readResponse', group, request: reader.uint(), outcome: takeReadOutcome(reader) }
+      return { kind: 'readResponse', group, request: reader.varint(), outcome: takeReadOutcome(reader) }
     case KIND.stateHash:
-      return { kind: 'stateHash', group, index: reader.uint(), hash: reader.uint32() }
+      return { kind: 'stateHash', group, index: reader.varint(), hash: reader.uint32() }
     default:
-      return { kind: 'consensus', group, message: takeMessage(reader, kind, { from, to, term: reader.uint() }) } satisfies ConsensusMessage
+      return {
+        kind: 'consensus',
+        group,
+        message: takeMessage(reader, kind, { from, to, term: reader.varint() }),
+      } satisfies ConsensusMessage
   }
 }
 
 function putMessage(sink: WireSink, message: Message): void {
-  sink.uint(message.term)
+  sink.varint(message.term)
   switch (message.kind) {
     case 'preVoteRequest':
-      sink.uint(message.lastIndex)
-      sink.uint(message.lastTerm)
+      sink.varint(message.lastIndex)
+      sink.varint(message.lastTerm)
       return
     case 'preVoteResponse':
-      sink.uint(message.commit)
-      sink.uint(message.commitTerm)
+      sink.varint(message.commit)
+      sink.varint(message.commitTerm)
       putBoolean(sink, message.granted)
       return
     case 'voteRequest':
-      sink.uint(message.lastIndex)
-      sink.uint(message.lastTerm)
+      sink.varint(message.lastIndex)
+      sink.varint(message.lastTerm)
       putBoolean(sink, message.transfer)
       return
     case 'voteResponse':
       putBoolean(sink, message.granted)
       return
     case 'appendRequest':
-      sink.uint(message.previousIndex)
-      sink.uint(message.previousTerm)
-      sink.uint(message.commit)
-      sink.uint(message.sequence)
+      sink.varint(message.previousIndex)
+      sink.varint(message.previousTerm)
+      sink.varint(message.commit)
+      sink.varint(message.sequence)
       putEntries(sink, message.entries)
       return
     case 'appendResponse':
       putAppendResponse(sink, message)
       return
     case 'heartbeatRequest':
-      sink.uint(message.commit)
-      sink.uint(message.commitTerm)
-      sink.uint(message.readRound)
+      sink.varint(message.commit)
+      sink.varint(message.commitTerm)
+      sink.varint(message.readRound)
       return
     case 'heartbeatResponse':
-      sink.uint(message.readRound)
+      sink.varint(message.readRound)
       return
     case 'snapshotOffer':
       putOffer(sink, message)
@@ -188,7 +193,7 @@ function putMessage(sink: WireSink, message: Message): void {
     case 'timeoutNow':
       return
     case 'logLost':
-      sink.uint(message.index)
+      sink.varint(message.index)
       return
     default:
       assertNever(message)
@@ -201,14 +206,14 @@ interface Envelope {
   readonly term: number
 }
 
-function takeMessage(reader: WireReader, kind: number, { from, to, term }: Envelope): Message {
+function takeMessage(reader: ByteReader, kind: number, { from, to, term }: Envelope): Message {
   switch (kind) {
     case KIND.preVoteRequest:
-      return { kind: 'preVoteRequest', from, to, term, lastIndex: reader.uint(), lastTerm: reader.uint() }
+      return { kind: 'preVoteRequest', from, to, term, lastIndex: reader.varint(), lastTerm: reader.varint() }
     case KIND.preVoteResponse:
-      return { kind: 'preVoteResponse', from, to, term, commit: reader.uint(), commitTerm: reader.uint(), granted: takeBoolean(reader) }
+      return { kind: 'preVoteResponse', from, to, term, commit: reader.varint(), commitTerm: reader.varint(), granted: takeBoolean(reader) }
     case KIND.voteRequest:
-      return { kind: 'voteRequest', from, to, term, lastIndex: reader.uint(), lastTerm: reader.uint(), transfer: takeBoolean(reader) }
+      return { kind: 'voteRequest', from, to, term, lastIndex: reader.varint(), lastTerm: reader.varint(), transfer: takeBoolean(reader) }
     case KIND.voteResponse:
       return { kind: 'voteResponse', from, to, term, granted: takeBoolean(reader) }
     case KIND.appendRequest:
@@ -216,84 +221,84 @@ function takeMessage(reader: WireReader, kind: number, { from, to, term }: Envel
     case KIND.appendResponse:
       return takeAppendResponse(reader, { from, to, term })
     case KIND.heartbeatRequest:
-      return { kind: 'heartbeatRequest', from, to, term, commit: reader.uint(), commitTerm: reader.uint(), readRound: reader.uint() }
+      return { kind: 'heartbeatRequest', from, to, term, commit: reader.varint(), commitTerm: reader.varint(), readRound: reader.varint() }
     case KIND.heartbeatResponse:
-      return { kind: 'heartbeatResponse', from, to, term, readRound: reader.uint() }
+      return { kind: 'heartbeatResponse', from, to, term, readRound: reader.varint() }
     case KIND.snapshotOffer:
       return takeOffer(reader, { from, to, term })
     case KIND.timeoutNow:
       return { kind: 'timeoutNow', from, to, term }
     case KIND.logLost:
-      return { kind: 'logLost', from, to, term, index: reader.uint() }
+      return { kind: 'logLost', from, to, term, index: reader.varint() }
     default:
-      throw malformed(`it holds a message of the unknown kind ${kind}`)
+      throw malformed(`holds a message of the unknown kind ${kind}`)
   }
 }
 
-function takeAppendRequest(reader: WireReader, { from, to, term }: Envelope): Message {
-  const previousIndex = reader.uint()
-  const previousTerm = reader.uint()
-  const commit = reader.uint()
-  const sequence = reader.uint()
+function takeAppendRequest(reader: ByteReader, { from, to, term }: Envelope): Message {
+  const previousIndex = reader.varint()
+  const previousTerm = reader.varint()
+  const commit = reader.varint()
+  const sequence = reader.varint()
   const entries = takeEntries(reader, previousIndex)
   return { kind: 'appendRequest', from, to, term, previousIndex, previousTerm, entries, commit, sequence }
 }
 
 function putAppendResponse(sink: WireSink, { index, rejected, hintIndex, hintTerm, sequence }: AppendResponse): void {
-  sink.uint(index)
+  sink.varint(index)
   putBoolean(sink, rejected)
-  sink.uint(hintIndex)
-  sink.uint(hintTerm)
-  sink.uint(sequence)
+  sink.varint(hintIndex)
+  sink.varint(hintTerm)
+  sink.varint(sequence)
 }
 
-function takeAppendResponse(reader: WireReader, { from, to, term }: Envelope): Message {
-  const index = reader.uint()
+function takeAppendResponse(reader: ByteReader, { from, to, term }: Envelope): Message {
+  const index = reader.varint()
   const rejected = takeBoolean(reader)
-  const hintIndex = reader.uint()
-  const hintTerm = reader.uint()
-  return { kind: 'appendResponse', from, to, term, index, rejected, hintIndex, hintTerm, sequence: reader.uint() }
+  const hintIndex = reader.varint()
+  const hintTerm = reader.varint()
+  return { kind: 'appendResponse', from, to, term, index, rejected, hintIndex, hintTerm, sequence: reader.varint() }
 }
 
 /** Their indexes follow on the one before them. */
 function putEntries(sink: WireSink, entries: readonly Entry[]): void {
-  sink.uint(entries.length)
+  sink.varint(entries.length)
   for (const entry of entries) {
     sink.uint8(ENTRY_KINDS.indexOf(entry.kind))
-    sink.uint(entry.term)
-    sink.bytes(entry.data)
+    sink.varint(entry.term)
+    sink.varBytes(entry.data)
   }
 }
 
-function takeEntries(reader: WireReader, previousIndex: number): readonly Entry[] {
+function takeEntries(reader: ByteReader, previousIndex: number): readonly Entry[] {
   let index = previousIndex
-  return reader.list(() => {
+  return reader.list(reader.varint(), () => {
     index++
-    return { index, kind: takeMember(reader, ENTRY_KINDS), term: reader.uint(), data: reader.bytes() }
+    return { index, kind: takeMember(reader, ENTRY_KINDS), term: reader.varint(), data: reader.varBytes() }
   })
 }
 
 function putOffer(sink: WireSink, { start, formatVersion }: SnapshotOffer): void {
-  sink.uint(start.index)
-  sink.uint(start.term)
+  sink.varint(start.index)
+  sink.varint(start.term)
   putConf(sink, start.conf)
-  sink.uint(formatVersion)
+  sink.varint(formatVersion)
 }
 
-function takeOffer(reader: WireReader, { from, to, term }: Envelope): SnapshotOffer {
-  const start = { index: reader.uint(), term: reader.uint(), conf: takeConf(reader) }
-  return { kind: 'snapshotOffer', from, to, term, start, formatVersion: reader.uint() }
+function takeOffer(reader: ByteReader, { from, to, term }: Envelope): SnapshotOffer {
+  const start = { index: reader.varint(), term: reader.varint(), conf: takeConf(reader) }
+  return { kind: 'snapshotOffer', from, to, term, start, formatVersion: reader.varint() }
 }
 
 function putConf(sink: WireSink, { voters, learners, outgoing, learnersNext }: ConfState): void {
   for (const nodes of [voters, learners, outgoing, learnersNext]) {
-    sink.uint(nodes.length)
-    for (const node of nodes) sink.uint(node)
+    sink.varint(nodes.length)
+    for (const node of nodes) sink.varint(node)
   }
 }
 
-function takeConf(reader: WireReader): ConfState {
-  const nodes = (): readonly NodeId[] => reader.list(() => reader.uint())
+function takeConf(reader: ByteReader): ConfState {
+  const nodes = (): readonly NodeId[] => reader.list(reader.varint(), () => reader.varint())
   return { voters: nodes(), learners: nodes(), outgoing: nodes(), learnersNext: nodes() }
 }
 
@@ -303,13 +308,13 @@ function putProposeOutcome(sink: WireSink, outcome: ProposeResponse['outcome']):
     return
   }
   sink.uint8(DONE)
-  sink.uint(outcome.index)
-  sink.uint(outcome.term)
+  sink.varint(outcome.index)
+  sink.varint(outcome.term)
 }
 
-function takeProposeOutcome(reader: WireReader): ProposeResponse['outcome'] {
+function takeProposeOutcome(reader: ByteReader): ProposeResponse['outcome'] {
   const reason = takeRefusal(reader)
-  return reason === undefined ? { kind: 'appended', index: reader.uint(), term: reader.uint() } : { kind: 'refused', reason }
+  return reason === undefined ? { kind: 'appended', index: reader.varint(), term: reader.varint() } : { kind: 'refused', reason }
 }
 
 function putReadOutcome(sink: WireSink, outcome: ReadResponse['outcome']): void {
@@ -318,23 +323,26 @@ function putReadOutcome(sink: WireSink, outcome: ReadResponse['outcome']): void 
     return
   }
   sink.uint8(DONE)
-  sink.uint(outcome.index)
+  sink.varint(outcome.index)
 }
 
-function takeReadOutcome(reader: WireReader): ReadResponse['outcome'] {
+function takeReadOutcome(reader: ByteReader): ReadResponse['outcome'] {
   const reason = takeRefusal(reader)
-  return reason === undefined ? { kind: 'readable', index: reader.uint() } : { kind: 'refused', reason }
+  return reason === undefined ? { kind: 'readable', index: reader.varint() } : { kind: 'refused', reason }
 }
 
 /** Undefined when it was done. */
-const takeRefusal = (reader: WireReader): PeerRefusal | undefined => takeMember(reader, [undefined, ...REFUSALS])
+const takeRefusal = (reader: ByteReader): PeerRefusal | undefined => takeMember(reader, [undefined, ...REFUSALS])
 
-function takeMember<T>(reader: WireReader, members: readonly T[]): T {
+function takeMember<T>(reader: ByteReader, members: readonly T[]): T {
   const at = reader.uint8()
-  if (at >= members.length) throw malformed(`${at} stands where only ${members.length} values are known`)
+  if (at >= members.length) throw malformed(`holds ${at} where only ${members.length} values are known`)
   return members[at] as T
 }
 
 const putBoolean = (sink: WireSink, value: boolean): void => sink.uint8(value ? 1 : 0)
 
-const takeBoolean = (reader: WireReader): boolean => takeMember(reader, [false, true])
+const takeBoolean = (reader: ByteReader): boolean => takeMember(reader, [false, true])
+
+const malformed = (reason: string): PlatformError =>
+  new PlatformError(ERROR_CODES.invalid, `a frame of another node cannot be read: it ${reason}`)

@@ -9,6 +9,7 @@ import type level from 'level-rocksdb'
 import { assert, must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
 import { DetachableIterator } from './detachable-iterator.ts'
 import { loadRocksdb } from './rocksdb-binding.ts'
@@ -19,7 +20,6 @@ import { type PairJudge, RocksdbIterator } from './rocksdb-iterator.ts'
 import { checkTables, listTables } from './rocksdb-table.ts'
 import { PairVerifier } from './rocksdb-verifier.ts'
 import { RocksdbWriter } from './rocksdb-writer.ts'
-import { sleep } from '#base/pace/sleep'
 
 const MIB = 1024 * 1024
 const OPEN_OPTIONS = { cacheSize: 8 * MIB, compression: true } as const

@@ -12,10 +12,12 @@
 
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
+import { ByteReader } from '#base/binary/byte-reader'
 import { crc32c } from '#base/binary/crc32c'
 import { Output } from '#base/compression/output'
 import { decodeSnappyBlock } from '#base/compression/snappy-block'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { runSync } from '#base/pace/slicer'
 import { storeDamaged } from './rocksdb-error.ts'
 
@@ -82,9 +84,10 @@ async function findDamage(file: FileHandle, size: number): Promise<string | unde
   const footer = await readAt(file, size - FOOTER_BYTES, FOOTER_BYTES)
   if (footer === undefined || footer.readBigUInt64LE(MAGIC_AT) !== MAGIC) return 'the footer is damaged'
   if (footer[0] !== CHECKSUM_CRC32C) return undefined
-  const reader = new VarintReader(footer, HANDLES_AT, VERSION_AT)
-  reader.handle()
-  const handle = reader.handle()
+  const handle = tryParse(footer.subarray(HANDLES_AT, VERSION_AT), (reader) => {
+    readHandle(reader) // The metaindex.
+    return readHandle(reader)
+  })
   if (handle === undefined || !fits(handle, size)) return 'the footer is damaged'
   const block = await readAt(file, handle.offset, handle.size + TRAILER_BYTES)
   if (block === undefined || !isSound(block, 0, handle.size)) return `the index at byte ${handle.offset} does not match its checksum`
@@ -134,57 +137,36 @@ function contentsOf(block: Buffer, size: number): Buffer | undefined {
 /** The blocks of data, in their order. Undefined when the index is laid out in a way that is not known here. */
 function handlesIn(index: Buffer, bare: boolean): readonly BlockHandle[] | undefined {
   const end = index.length - 4 - 4 * index.readUInt32LE(index.length - 4)
-  const reader = new VarintReader(index, 0, end)
-  const handles: BlockHandle[] = []
-  while (reader.at < end) {
-    const shared = reader.number()
-    const keyBytes = reader.number()
-    if (!bare) reader.number()
-    if (shared !== 0 || keyBytes === undefined) return undefined
-    reader.at += keyBytes
-    const handle = reader.handle()
-    if (handle === undefined) return undefined
-    handles.push(handle)
-  }
-  return handles
-}
-
-class VarintReader {
-  readonly #bytes: Buffer
-  readonly #end: number
-  at: number
-
-  constructor(bytes: Buffer, at: number, end: number) {
-    this.#bytes = bytes
-    this.at = at
-    this.#end = end
-  }
-
-  /** Undefined when the bytes end before it does, or it is larger than any size of a file. */
-  number(): number | undefined {
-    let value = 0
-    for (let factor = 1; this.at < this.#end && factor < 2 ** 49; factor *= 128) {
-      const byte = this.#bytes[this.at++]!
-      value += (byte & 127) * factor
-      if (byte < 128) return value
+  return tryParse(index.subarray(0, Math.max(0, end)), (reader) => {
+    const handles: BlockHandle[] = []
+    while (reader.remaining > 0) {
+      const sharedKeyBytes = reader.varint()
+      if (sharedKeyBytes !== 0) return undefined
+      const keyBytes = reader.varint()
+      if (!bare) reader.varint()
+      reader.skip(keyBytes)
+      handles.push(readHandle(reader))
     }
-    return undefined
-  }
-
-  handle(): BlockHandle | undefined {
-    const offset = this.number()
-    const size = this.number()
-    return offset === undefined || size === undefined ? undefined : { offset, size }
-  }
+    return handles
+  })
 }
 
-/** Undefined when it is not snappy as it is known here. The input has passed its checksum, so it is what RocksDB wrote. */
+const readHandle = (reader: ByteReader): BlockHandle => ({ offset: reader.varint(), size: reader.varint() })
+
+/** Undefined unless the input is valid Snappy. The input has passed its checksum, so its declared size can be trusted. */
 function decompress(input: Buffer): Buffer | undefined {
-  const size = new VarintReader(input, 0, input.length).number() ?? 0
-  const output = new Output(size, size)
-  try {
+  return tryParse(input, (reader) => {
+    const size = reader.varint()
+    const output = new Output(size, size)
     runSync(decodeSnappyBlock(input, 0, input.length, output))
     return output.finish()
+  })
+}
+
+/** Undefined when the bytes are malformed. */
+function tryParse<T>(bytes: Buffer, parse: (reader: ByteReader) => T): T | undefined {
+  try {
+    return parse(new ByteReader(bytes, (reason) => new PlatformError(ERROR_CODES.dataDamaged, `a table block ${reason}`)))
   } catch (error) {
     if (isPlatformError(error)) return undefined
     throw error

@@ -3,12 +3,12 @@
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { backoffMs } from '#base/pace/backoff'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Dealer, Dealt, Taker } from './dealer.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
 import type { WorkerFollower } from './worker-process.ts'
-import { backoffMs } from '#base/pace/backoff'
 
 /** A process that serves clients. */
 export interface Worker<C> extends Taker<C> {
@@ -40,8 +40,7 @@ const RESTART_BACKOFF = { initialMs: 500, maxMs: 30_000 }
 const STOP_MS_MAX = 8_000
 
 /** How long a worker stays away that has ended so many times in a row soon after its start. Once may be an accident. */
-export const pauseMs = (failures: number): number =>
-  failures <= 1 ? 0 : backoffMs(RESTART_BACKOFF, failures - 2)
+export const pauseMs = (failures: number): number => (failures <= 1 ? 0 : backoffMs(RESTART_BACKOFF, failures - 2))
 
 /** The place of a worker, which its successors take over. */
 interface Post<W> {

@@ -3,12 +3,12 @@
 // that says this node is not the one it claims to be ends it.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { Backoff } from '#base/pace/backoff'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Random } from '#base/port/random'
 import { replacementOf } from '#base/replacement'
-import { Backoff } from '#base/pace/backoff'
 import { GrpcLink, type LinkOptions } from './grpc-link.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import { isDiskLost, type PeerRegistry } from './trust/peer-registry.ts'

@@ -3,13 +3,13 @@
 import type { Alarm, AlarmName, Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
+import { backoffMs } from '#base/pace/backoff'
+import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { backoffMs } from '#base/pace/backoff'
-import { Sleeper } from '#base/pace/sleep'
 
 const ANSWER_MS_MAX = 5_000
 const ATTEMPTS_MAX = 5

@@ -4,11 +4,11 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LiveFeed } from '#base/pace/live-feed'
+import { Sleeper } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import { parseJson } from '#base/text/json'
 import type { Feed } from '#contract/client/cluster/every-node'
 import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
-import { Sleeper } from '#base/pace/sleep'
 
 /** Values that wait for a slow reader. */
 const WAITING_MAX = 1_000

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes the bytes of a pack from batches of a log, in short steps. `format/pack-directory.ts` has the grammar.
 import { ByteCopier } from '#base/binary/byte-copier'
-import { writeVarint } from '#base/binary/varint'
+import { writeVarint, zigzag } from '#base/binary/varint'
 import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -10,7 +10,6 @@ import { encodeNames } from './format/column-names.ts'
 import { boundOf, PackDirectory, PieceNumbers, readTrailer } from './format/pack-directory.ts'
 import { type BandPlan, cutColumns, type PackShape, type Survey, survey, type TopicPlace, USUAL_SHAPE } from './format/pack-layout.ts'
 import { MarksWriter, RECORD_AT } from './format/piece-codec.ts'
-import { zigzag } from './format/varint.ts'
 import type { PackHead, StoredHead } from './pack-head.ts'
 import { checksumOf, copyInSteps, runSteps, STEP_BYTES, STEP_ITEMS, type Steps } from './steps.ts'
 

@@ -2,6 +2,8 @@
 // Makes one pack: reads its records, puts it into the archive, and then proposes it to the group of its log. Until that has accepted it, the object counts for nothing.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { backoffMs } from '#base/pace/backoff'
+import { sleep } from '#base/pace/sleep'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
@@ -17,8 +19,6 @@ import { writePack } from '../pack/pack-writer.ts'
 import { formatPackName } from '../pack-name.ts'
 import { packedBefore } from './backlog.ts'
 import type { Sweeper } from './sweeper.ts'
-import { sleep } from '#base/pace/sleep'
-import { backoffMs } from '#base/pace/backoff'
 
 const READ_BYTES = 256 * 1024
 const STAMP_BYTES = 6
@@ -77,8 +77,7 @@ export class Packer {
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
       }
-      for (let leftMs = backoffMs(RETRY_BACKOFF, retry, random); leftMs > 0 && isWanted(); leftMs -= STEP_MS)
-        await sleep(clock, STEP_MS)
+      for (let leftMs = backoffMs(RETRY_BACKOFF, retry, random); leftMs > 0 && isWanted(); leftMs -= STEP_MS) await sleep(clock, STEP_MS)
     }
     return false
   }

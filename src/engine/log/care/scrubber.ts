@@ -4,6 +4,7 @@
 import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Kv, KvRange } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
@@ -13,7 +14,6 @@ import type { Pace } from '#raft'
 import { type Chunk, isRecordKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import { type DamagedPart, damagedEntries, damagedRuns } from './chunk-survey.ts'
-import { Sleeper } from '#base/pace/sleep'
 
 /** Between two rounds. */
 const ROUND_MS = 60_000

@@ -12,8 +12,10 @@
 // piece before, or from the end of the header of the batch. Both checksums begin with the key, so that a reference and records of another place are neither.
 
 import { copyBytes } from '#base/binary/byte-copier'
+import { ByteReader } from '#base/binary/byte-reader'
 import { setUint32 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
+import { writeVarint } from '#base/binary/varint'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
@@ -22,8 +24,6 @@ import { damaged, runBaseOf } from './key-layout.ts'
 
 const KIND = { whole: 1, pieces: 2, held: 3 } as const
 const HEAD_BYTES = 5
-/** Of a safe integer. */
-const INTEGER_BYTES_MAX = 8
 /** A piece, and what is before the first. */
 const ROOM_BYTES = 64
 
@@ -166,14 +166,11 @@ export class ReferenceWriter {
   }
 
   #integer(value: number): void {
-    let rest = value
-    while (rest >= 0x80) {
-      this.#bytes[this.#at++] = (rest % 0x80) | 0x80
-      rest = Math.floor(rest / 0x80)
-    }
-    this.#bytes[this.#at++] = rest
+    this.#at = writeVarint(this.#bytes, value, this.#at)
   }
 }
+
+const malformed = (reason: string): PlatformError => damaged(`a reference ${reason}`)
 
 /** Throws dataDamaged, and dataVersion for a kind that this version does not know. */
 export function decodeReference(key: Buffer, value: Buffer): Reference {
@@ -184,68 +181,37 @@ export function decodeReference(key: Buffer, value: Buffer): Reference {
   if (kind === KIND.held) return decodeHeld(base, value)
   if (kind !== KIND.whole && kind !== KIND.pieces)
     throw new PlatformError(ERROR_CODES.dataVersion, `engine log: a reference of kind ${kind}, which this version does not know`)
-  const reader = new IntegerReader(value, HEAD_BYTES)
-  const recordCount = reader.next()
-  const recordBytes = reader.next()
-  const first = reader.next()
+  const reader = new ByteReader(value, malformed, HEAD_BYTES)
+  const recordCount = reader.varint()
+  const recordBytes = reader.varint()
+  const first = reader.varint()
   const entries = [first]
   if (kind === KIND.pieces) return { base, recordCount, recordBytes, entries, pieces: decodePieces(reader, base, entries) }
-  for (let entry = first; !reader.isAtEnd; entries.push(entry)) entry += reader.next()
+  for (let entry = first; reader.remaining > 0; entries.push(entry)) entry += reader.varint()
   return { base, recordCount, recordBytes, entries, pieces: undefined }
 }
 
 /** Adds the entries after the first to `entries`. */
-function decodePieces(reader: IntegerReader, chunkBase: Position, entries: number[]): Pieces {
-  const appendTimeMs = reader.next()
-  const term = reader.next()
+function decodePieces(reader: ByteReader, chunkBase: Position, entries: number[]): Pieces {
+  const appendTimeMs = reader.varint()
+  const term = reader.varint()
   const sum = reader.uint32()
   const list: Piece[] = []
   let index = entries[0] as number
   let base = chunkBase
   let end = 0
-  while (!reader.isAtEnd) {
-    const distance = reader.next()
+  while (reader.remaining > 0) {
+    const distance = reader.varint()
     if (distance > 0 || list.length === 0) {
       index += distance
-      base += reader.next()
+      base += reader.varint()
       end = BATCH_HEADER_BYTES
       if (distance > 0) entries.push(index)
     }
-    const offset = end + reader.next()
-    const length = reader.next()
+    const offset = end + reader.varint()
+    const length = reader.varint()
     list.push({ index, base, offset, length })
     end = offset + length
   }
   return { appendTimeMs, term, sum, list }
-}
-
-class IntegerReader {
-  readonly #bytes: Buffer
-  #at: number
-
-  constructor(bytes: Buffer, at: number) {
-    this.#bytes = bytes
-    this.#at = at
-  }
-
-  get isAtEnd(): boolean {
-    return this.#at >= this.#bytes.length
-  }
-
-  next(): number {
-    let value = 0
-    for (let at = 0, unit = 1; at < INTEGER_BYTES_MAX; at++, unit *= 0x80) {
-      const byte = this.#bytes[this.#at++]
-      if (byte === undefined) break
-      value += (byte & 0x7f) * unit
-      if (byte < 0x80) return value
-    }
-    throw damaged('a reference ends within a number')
-  }
-
-  uint32(): number {
-    if (this.#at + 4 > this.#bytes.length) throw damaged('a reference ends within a number')
-    this.#at += 4
-    return this.#bytes.readUInt32BE(this.#at - 4)
-  }
 }

@@ -2,13 +2,13 @@
 // Does what the leaders of the logs have said of the replicas of this node: one that is to have the newest records only lets go of the others, and one that is to be whole gets what it lacks.
 import { isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
 import { Filling, type WholeReplica } from '../../log/replica/filling.ts'
 import type { PartialReplica } from '../../log/replica/holding-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
-import { sleep } from '#base/pace/sleep'
 
 const ROUND_MS = 1_000
 /** Other work of the nodes goes on beside it. */

@@ -3,6 +3,7 @@
 // gone, one that has members goes on in its place.
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClaimSink } from '#contract/client/claims'
@@ -24,7 +25,6 @@ import { type HandedOver, holdingsHandler, LeftBehinds, NOTHING_LEFT, withoutSes
 import { ShareDesk } from './share-desk.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** What a broker of a cluster has for its shared groups. */
 export interface ShareSide {

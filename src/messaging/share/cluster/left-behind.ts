@@ -3,6 +3,7 @@
 // time are asked about together.
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
@@ -23,7 +24,6 @@ import {
   tell,
   tellLasting,
 } from './share-wire.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** Groups that are taken over within this time are asked about together. */
 const GATHER_MS = 20

@@ -1,83 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
-// Takes apart what field-writer.ts built. Every length is checked before it is believed.
-import { readUint64 } from '#base/binary/bytes'
+// Decodes a metadata value written by `FieldWriter`. Malformed input throws dataDamaged.
+import { ByteReader } from '#base/binary/byte-reader'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
-export class FieldReader {
-  readonly #bytes: Buffer
-  readonly #what: string
-  #at = 0
-
-  /** `what` names the value in errors. Throws dataVersion when the value is of another version: it is never guessed at, nor skipped (R55). */
+export class FieldReader extends ByteReader {
+  /** `what` names the value in errors. Throws dataVersion for any other format version: unknown data is never guessed at or skipped. */
   constructor(bytes: Buffer, version: number, what: string) {
-    this.#bytes = bytes
-    this.#what = what
+    super(bytes, (reason) => new PlatformError(ERROR_CODES.dataDamaged, `${what} ${reason}; restore the data directory from a copy`))
     const found = this.uint8()
     if (found !== version) {
-      const detail = { found, expected: version }
-      throw new PlatformError(
-        ERROR_CODES.dataVersion,
-        `${what} has format version ${found}, this program reads ${version}; run a newer one`,
-        {
-          detail,
-        },
-      )
+      const message = `${what} has format version ${found}, this program reads ${version}; run a newer one`
+      throw new PlatformError(ERROR_CODES.dataVersion, message, { detail: { found, expected: version } })
     }
-  }
-
-  uint8(): number {
-    return this.#bytes.readUInt8(this.#advance(1))
   }
 
   flag(): boolean {
     return this.uint8() !== 0
   }
 
-  uint16(): number {
-    return this.#bytes.readUInt16BE(this.#advance(2))
-  }
-
-  uint32(): number {
-    return this.#bytes.readUInt32BE(this.#advance(4))
-  }
-
-  uint64(): number {
-    const value = readUint64(this.#bytes, this.#advance(8))
-    if (Number.isNaN(value)) throw this.#damaged('holds an integer beyond 2^53')
-    return value
-  }
-
   text(): string {
-    const length = this.uint32()
-    const at = this.#advance(length)
-    return this.#bytes.toString('utf8', at, at + length)
+    return this.utf8(this.uint32())
   }
 
-  /** A view into the value, no copy. */
   blob(): Buffer {
-    const length = this.uint32()
-    const at = this.#advance(length)
-    return this.#bytes.subarray(at, at + length)
+    return this.bytes(this.uint32())
   }
 
   optionalBlob(): Buffer | undefined {
     return this.flag() ? this.blob() : undefined
-  }
-
-  /** Checks that nothing is left over. */
-  end(): void {
-    if (this.#at !== this.#bytes.length) throw this.#damaged(`has ${this.#bytes.length - this.#at} bytes too many`)
-  }
-
-  #advance(count: number): number {
-    const at = this.#at
-    if (count > this.#bytes.length - at) throw this.#damaged(`ends after ${this.#bytes.length} bytes, in the middle of a field`)
-    this.#at = at + count
-    return at
-  }
-
-  #damaged(how: string): PlatformError {
-    return new PlatformError(ERROR_CODES.dataDamaged, `${this.#what} ${how}; restore the data directory from a copy`)
   }
 }

@@ -5,11 +5,11 @@
 //   head := 'table/' table '.'            without a value; of a serial table, where it is written with every change
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf } from '#base/error'
+import { Sleeper, sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import type { KvAction, KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
-import { Sleeper, sleep } from '#base/pace/sleep'
 
 const VERSION = 1
 const RETRY_MS = 1_000

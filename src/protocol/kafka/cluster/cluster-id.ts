@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The id by which Kafka's tools tell clusters apart: 16 random bytes in base64url. The first node that serves Kafka clients draws it, and the metadata keeps it.
 import { isPlatformError } from '#base/error'
+import { sleep } from '#base/pace/sleep'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import { sleep } from '#base/pace/sleep'
 
 const ENTRY = 'id'
 const RETRY_MS = 100

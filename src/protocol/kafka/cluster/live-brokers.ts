@@ -3,6 +3,7 @@
 import type { Component } from '#base/component'
 import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
+import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
 import { nodeInCharge } from '#base/rendezvous'
 import { isCount, isString, objectOf, optional } from '#base/text/json-shape'
@@ -12,7 +13,6 @@ import type { Caller } from '../service.ts'
 import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'
 import type { BrokerAddress, Brokers } from './brokers.ts'
 import { loadClusterId } from './cluster-id.ts'
-import { sleep } from '#base/pace/sleep'
 
 interface Greeting {
   readonly node: number

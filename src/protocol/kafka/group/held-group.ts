@@ -5,6 +5,7 @@
 // anew under a new claim. So nothing is ever undone, and a write whose outcome is unknown cannot land behind a later one.
 import type { Config } from '#base/config/schema'
 import { errorOf, isPlatformError, type PlatformError } from '#base/error'
+import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import { ClassicGroup } from './core/classic-group.ts'
@@ -14,7 +15,6 @@ import type { GroupLimits } from './core/membership.ts'
 import { OffsetTable } from './core/offset-table.ts'
 import { missedSince } from './core/predecessor.ts'
 import type { GroupRecord, TakenGroup } from './store/group-store.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** The coordinator, as its groups see it. */
 export interface GroupHost {

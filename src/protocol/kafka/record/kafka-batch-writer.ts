@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes Kafka batches, uncompressed, one after the other. `kafka-batch` has the grammar.
 import { assert } from '#base/assert'
-import { varintBytes, writeVarint } from '#base/binary/varint'
+import { varintBytes, writeVarint, zigzag } from '#base/binary/varint'
 import { BATCH_AT, BATCH_ATTRIBUTE, KAFKA_HEADER_BYTES, KAFKA_MAGIC, NONE, seal, writeInt64 } from './kafka-batch.ts'
 
 export type Header = readonly [name: string, value: Buffer | string | null]
@@ -88,12 +88,10 @@ export function encodeHeaders(headers: readonly Header[]): Buffer {
   return bytes
 }
 
-const zigzagOf = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value)
-
-const signedSize = (value: number): number => varintBytes(zigzagOf(value))
+const signedSize = (value: number): number => varintBytes(zigzag(value))
 
 /** Returns where it ends. */
-const writeSigned = (bytes: Buffer, value: number, start: number): number => writeVarint(bytes, zigzagOf(value), start)
+const writeSigned = (bytes: Buffer, value: number, start: number): number => writeVarint(bytes, zigzag(value), start)
 
 const spanSize = (span: Buffer | null): number => (span === null ? 1 : signedSize(span.length) + span.length)
 

@@ -3,6 +3,7 @@
 // client does to it is in the file named after the packet.
 
 import { LazyMap } from '#base/collection/lazy-map'
+import { sleep } from '#base/pace/sleep'
 import { type Access, DeliverySample } from '#broker'
 import type { ClaimSink } from '#contract/client/claims'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
@@ -44,7 +45,6 @@ import { SessionResends } from './session-resends.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { SharedSubscriptions } from './shared-subscriptions.ts'
 import { traceDelivery } from './traced-delivery.ts'
-import { sleep } from '#base/pace/sleep'
 
 const READ_BYTES_MIN = 4 * 1024
 const READ_BYTES_MAX = 256 * 1024

@@ -7,6 +7,7 @@ import { z } from 'zod'
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES, verifyPassword } from '#base/password'
 import type { LogFields } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
@@ -15,7 +16,6 @@ import type { Caller } from '#contract/http/route'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
-import { sleep } from '#base/pace/sleep'
 
 /** Slows the guessing of passwords down. */
 export interface LoginGuard {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The names of the topics of a column. `pack-directory.ts` has the grammar.
 import { copyBytes, viewOf } from '#base/binary/byte-copier'
+import { ByteWriter } from '#base/binary/byte-writer'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
-import { type Decoded, PIECE_BYTES } from './piece-codec.ts'
-import { VarintReader, VarintWriter } from './varint.ts'
+import { type Decoded, PIECE_BYTES, pieceReader } from './piece-codec.ts'
 
 /** What a name takes in the tables and as a string, beside its characters. */
 const NAME_BYTES = 32
@@ -44,39 +44,38 @@ export class ColumnNames implements Decoded {
 }
 
 export function* encodeNames(topics: readonly string[]): Steps<Buffer> {
-  const out = new VarintWriter()
+  const out = new ByteWriter()
   let before = Buffer.alloc(0)
   for (let index = 0; index < topics.length; index++) {
     const name = Buffer.from(topics[index] as string)
     let shared = 0
     while (shared < before.length && before[shared] === name[shared]) shared++
-    out.number(shared)
-    out.bytes(name, shared)
+    out.varint(shared)
+    out.varBytes(name.subarray(shared))
     before = name
     if (index % STEP_ITEMS === 0) yield
   }
-  return out.written
+  return out.take()
 }
 
 export function* decodeNames(piece: Buffer): Steps<ColumnNames> {
-  const from = new VarintReader(piece)
+  let from = pieceReader(piece)
   let [count, size] = [0, 0]
-  for (; !from.isAtEnd; count++) {
-    const shared = from.number()
-    const rest = from.number()
-    from.at += rest
+  for (; from.remaining > 0; count++) {
+    const shared = from.varint()
+    const rest = from.varint()
+    from.skip(rest)
     size += LENGTH_BYTES + shared + rest
   }
   const bytes = Buffer.allocUnsafeSlow(size)
   const starts = new Uint32Array(count + 1)
-  from.at = 0
+  from = pieceReader(piece)
   for (let index = 0, before = 0; index < count; index++) {
-    const shared = from.number()
-    const rest = from.number()
+    const shared = from.varint()
+    const rest = from.varint()
     const at = bytes.writeUInt16BE(shared + rest, starts[index] as number)
     copyBytes(bytes, at, bytes, before, before + shared)
-    starts[index + 1] = copyBytes(bytes, at + shared, piece, from.at, from.at + rest)
-    from.at += rest
+    starts[index + 1] = copyBytes(bytes, at + shared, piece, from.skip(rest), from.offset)
     before = at
     if ((index + 1) % (4 * STEP_ITEMS) === 0) yield
   }

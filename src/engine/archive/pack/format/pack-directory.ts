@@ -15,17 +15,18 @@
 //   bound     := text                                               a JSON string: the first BOUND_LENGTH_MAX code units of a topic
 //   trailer   := directory length u32 | version u32 | magic u32 | crc32c u32
 //
-// `n` is a number of `varint.ts`, `z` one in zigzag form, `bytes` and `text` (UTF-8) follow their length, u32 is big-endian. Marks count from the mark before them, the first from 0.
+// `n` is a varint, `z` one in zigzag form, `bytes` and `text` (UTF-8) follow their length, u32 is big-endian. Marks count from the mark before them, the first from 0.
 // Names, cells, times, places and the head are *pieces*. They follow each other without gaps, and the directory lists the length of each and, unless it is empty, its CRC.
 // The CRC in the trailer covers the rest of the directory. Later versions keep the trailer.
 import { assert, must } from '#base/assert'
+import { ByteReader } from '#base/binary/byte-reader'
+import { ByteWriter } from '#base/binary/byte-writer'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
 import type { ByteRange } from '#contract/client/pack-store'
 import { TopicBloom } from './topic-bloom.ts'
-import { VarintReader, VarintWriter } from './varint.ts'
 
 export interface Band {
   /** Of its first record. It ends where the next band begins. */
@@ -155,21 +156,21 @@ export class PackDirectory {
   }
 
   encode(): Buffer {
-    const out = new VarintWriter()
-    out.number(this.bands.length)
-    for (const { position, timeMs, newestMs } of this.bands) for (const value of [position, timeMs, newestMs]) out.number(value)
-    out.number(this.columns.length)
+    const out = new ByteWriter()
+    out.varint(this.bands.length)
+    for (const { position, timeMs, newestMs } of this.bands) for (const value of [position, timeMs, newestMs]) out.varint(value)
+    out.varint(this.columns.length)
     // JSON, because a bound may end in half a character.
-    for (const { first, last } of this.columns) for (const bound of [first, last]) out.text(JSON.stringify(bound))
-    out.number(this.bloom.probes)
-    out.bytes(this.bloom.bits)
+    for (const { first, last } of this.columns) for (const bound of [first, last]) out.varBytes(Buffer.from(JSON.stringify(bound)))
+    out.varint(this.bloom.probes)
+    out.varBytes(this.bloom.bits)
     for (let index = 0; index <= this.numbers.head; index++) {
-      out.number(this.lengthOf(index))
+      out.varint(this.lengthOf(index))
       if (this.lengthOf(index) > 0) out.uint32(this.#crcs[index] as number)
     }
-    for (const value of [out.written.length + TRAILER_BYTES, VERSION, MAGIC]) out.uint32(value)
-    out.uint32(crc32c(out.written))
-    return out.written
+    for (const value of [out.length + TRAILER_BYTES, VERSION, MAGIC]) out.uint32(value)
+    out.uint32(crc32c(out.take()))
+    return out.take()
   }
 
   /** `bytes`: the directory without its CRC, which has been checked. Throws dataVersion. */
@@ -178,20 +179,20 @@ export class PackDirectory {
     const version = bytes.readUInt32BE(trailerAt + 4)
     if (version !== VERSION)
       throw new PlatformError(ERROR_CODES.dataVersion, `the pack ${name} has format ${version}, which only a later version reads`)
-    const from = new VarintReader(bytes)
-    const bound = (): string => JSON.parse(from.text())
-    const bands = Array.from({ length: from.number() }, () => ({ position: from.number(), timeMs: from.number(), newestMs: from.number() }))
-    const columns = Array.from({ length: from.number() }, () => ({ first: bound(), last: bound() }))
-    const probes = from.number()
-    const bloom = new TopicBloom(from.bytes(), probes)
+    const from = new ByteReader(bytes, (reason) => damagedPack(name, `its directory ${reason}`))
+    const bound = (): string => JSON.parse(from.utf8(from.varint()))
+    const bands = from.list(from.varint(), () => ({ position: from.varint(), timeMs: from.varint(), newestMs: from.varint() }))
+    const columns = from.list(from.varint(), () => ({ first: bound(), last: bound() }))
+    const probes = from.varint()
+    const bloom = new TopicBloom(from.varBytes(), probes)
     const crcs = new Uint32Array(new PieceNumbers({ bands, columns }).head + 1)
     const offsets = new Float64Array(crcs.length + 1)
     for (let index = 0; index < crcs.length; index++) {
-      const length = from.number()
+      const length = from.varint()
       offsets[index + 1] = (offsets[index] as number) + length
       if (length > 0) crcs[index] = from.uint32()
     }
-    assert(from.at === trailerAt, 'the trailer follows the list of pieces')
+    assert(from.offset === trailerAt, 'the trailer follows the list of pieces')
     return new PackDirectory({ bands, columns, bloom, offsets, crcs })
   }
 }

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides where the records of a pack go: cuts positions into bands and topics into columns. Copies nothing.
 import { assert } from '#base/assert'
-import { varintBytes } from '#base/binary/varint'
+import { varintBytes, zigzag } from '#base/binary/varint'
 import { SortedKeys } from '#base/collection/sorted-keys'
 import { BATCH_HEADER_BYTES, RECORD_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
 import { MarksWriter } from './piece-codec.ts'
 import { TopicBloom } from './topic-bloom.ts'
-import { zigzag } from './varint.ts'
 
 /** Readers do not depend on any of these. */
 export interface PackShape {

@@ -2,9 +2,13 @@
 // The pieces of a pack as bytes and in memory. `pack-directory.ts` has the grammar. What is decoded here has passed its CRC.
 import { assert } from '#base/assert'
 import { viewOf } from '#base/binary/byte-copier'
+import { ByteReader } from '#base/binary/byte-reader'
+import { ByteWriter } from '#base/binary/byte-writer'
+import { unzigzag, zigzag } from '#base/binary/varint'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { RECORD_HEADER_BYTES } from '#contract/record/record-batch'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
-import { unzigzag, VarintReader, VarintWriter, zigzag } from './varint.ts'
 
 /** Where the fields are in a record. */
 export const RECORD_AT = { topic: 4, attributes: 6, positionDelta: 8 } as const
@@ -34,56 +38,59 @@ export const PIECE_BYTES = 1024
 /** Small items that one step decodes. */
 const STEP_NUMBERS = 16 * STEP_ITEMS
 
+export const pieceReader = (piece: Buffer): ByteReader =>
+  new ByteReader(piece, (reason) => new PlatformError(ERROR_CODES.dataDamaged, `a piece of an archive pack ${reason}`))
+
 /** Keeps `bytes`. */
 export function* decodeCell(bytes: Buffer): Steps<Cell> {
-  const from = new VarintReader(bytes)
+  let from = pieceReader(bytes)
   const view = viewOf(bytes)
   let count = 0
-  for (; !from.isAtEnd; count++) {
-    from.number()
-    const length = view.getUint32(from.at)
-    assert(length >= RECORD_HEADER_BYTES && from.at + length <= bytes.length, 'a record ends within its cell')
-    from.at += length
+  for (; from.remaining > 0; count++) {
+    from.varint()
+    const length = view.getUint32(from.offset)
+    assert(length >= RECORD_HEADER_BYTES, 'a record is at least as long as its header')
+    from.skip(length)
   }
   if (count > STEP_NUMBERS) yield
   const tables = new ArrayBuffer(16 * count)
   const timesMs = new Float64Array(tables, 0, count)
   const starts = new Uint32Array(tables, 8 * count, count)
   const deltas = new Uint32Array(tables, 12 * count, count)
-  from.at = 0
+  from = pieceReader(bytes)
   for (let index = 0; index < count; index++) {
-    timesMs[index] = unzigzag(from.number())
-    starts[index] = from.at
-    deltas[index] = view.getUint32(from.at + RECORD_AT.positionDelta)
-    from.at += view.getUint32(from.at)
+    timesMs[index] = unzigzag(from.varint())
+    starts[index] = from.offset
+    deltas[index] = view.getUint32(from.offset + RECORD_AT.positionDelta)
+    from.skip(view.getUint32(from.offset))
   }
   return { bytes, view, starts, deltas, timesMs, weightBytes: PIECE_BYTES + bytes.length + tables.byteLength }
 }
 
 export class MarksWriter {
-  readonly #out = new VarintWriter()
+  readonly #out = new ByteWriter()
   #position = 0
   #value = 0
 
   get written(): Buffer {
-    return this.#out.written
+    return this.#out.take()
   }
 
   add(position: number, value: number): void {
-    this.#out.number(zigzag(position - this.#position))
-    this.#out.number(zigzag(value - this.#value))
+    this.#out.varint(zigzag(position - this.#position))
+    this.#out.varint(zigzag(value - this.#value))
     this.#position = position
     this.#value = value
   }
 }
 
 export function* decodeMarks(bytes: Buffer): Steps<Marks> {
-  const from = new VarintReader(bytes)
+  const from = pieceReader(bytes)
   const positions: number[] = []
   const values: number[] = []
-  while (!from.isAtEnd) {
-    positions.push((positions.at(-1) ?? 0) + unzigzag(from.number()))
-    if (values.push((values.at(-1) ?? 0) + unzigzag(from.number())) % STEP_NUMBERS === 0) yield
+  while (from.remaining > 0) {
+    positions.push((positions.at(-1) ?? 0) + unzigzag(from.varint()))
+    if (values.push((values.at(-1) ?? 0) + unzigzag(from.varint())) % STEP_NUMBERS === 0) yield
   }
   return { positions, values, weightBytes: PIECE_BYTES + 16 * values.length }
 }
