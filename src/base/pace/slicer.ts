@@ -39,6 +39,9 @@ export class Slicer {
   }
 }
 
+/** Cheap items between two pauses. */
+export const SLICE_ITEMS = 256
+
 /** `await` for sliced work. */
 export function* awaited<Result>(task: () => Promise<Result>): Sliced<Result> {
   let outcome!: PromiseSettledResult<Result>

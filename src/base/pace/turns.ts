@@ -21,6 +21,13 @@ export async function inTurns<T>(clock: Clock, items: Iterable<T>, work: (item: 
   }
 }
 
+/** `inTurns` that collects results. */
+export async function mapInTurns<T, Result>(clock: Clock, items: Iterable<T>, map: (item: T) => Result): Promise<Result[]> {
+  const results: Result[] = []
+  await inTurns(clock, items, (item) => void results.push(map(item)))
+  return results
+}
+
 /** Steps of `spread`, and how long it takes at most. */
 const STEP_MS = 10
 const SPREAD_MS_MAX = 5_000

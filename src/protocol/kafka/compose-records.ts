@@ -40,7 +40,8 @@ export function composeRecords(
   const producerIds = new ProducerIds(kv)
 
   const ends = new PartitionEnds(store, partitions, topics, new ViewScanner(clock, store))
-  const lookup = new PartitionLookup(topics, standing)
+  const slicer = new Slicer(clock)
+  const lookup = new PartitionLookup(topics, standing, slicer)
   const reader = new PartitionReader(clock, store, new ViewBatches(properties))
   const share = new LoopShare(clock)
   const waiters = new GrowthWaiters(partitions, store)
@@ -49,8 +50,8 @@ export function composeRecords(
   })
   const losses = new LossNotice(clock, brokers, waiters)
   const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters, losses })
-  const search = new TimeSearch({ compression, store, partitions, reader, share, slicer: new Slicer(clock) })
-  const offsets = new OffsetService({ topics, lookup, ends, search })
+  const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
+  const offsets = new OffsetService({ topics, lookup, ends, search, share })
 
   const services = [
     serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true }),

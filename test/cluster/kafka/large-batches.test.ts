@@ -56,4 +56,16 @@ test('large compressed batches between small ones', async (context) => {
   for (const values of received) assert.deepEqual(values, sent)
   const { topics } = await wire.call(LIST_OFFSETS, { topics: [{ name: 'bulk', partitions: [{ index: 0, timeMs: SENT_MS + 1900 }] }] })
   assert.equal(topics[0]?.partitions[0]?.offset, 1900)
+
+  await context.test('a small request does not overtake one with many batches', async () => {
+    const offsetOf = async (count: number) => {
+      const partitions = new Array(count).fill({ index: 0, records: sentBatch(['x']) })
+      return (await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics: [{ name: 'bulk', partitions }] })).topics[0]?.partitions[0]
+        ?.baseOffset
+    }
+    assert.deepEqual(
+      await Promise.all([1100, 1, 1].map(offsetOf)),
+      [0, 1100, 1101].map((delta) => sent.length + delta),
+    )
+  })
 })

@@ -3,6 +3,9 @@
 //
 //   request  := size i32 | key i16 | version i16 | correlation id i32 | client id (length i16, UTF-8) | tags? | body
 //   response := size i32 | correlation id i32 | tags? | body                       tags: in flexible versions
+
+import { must } from '#base/assert'
+import type { Sliced } from '#base/pace/slicer'
 import { type Field, type ReadShape, type Shape, struct, type WrittenShape } from './field.ts'
 import { ELEMENTS_MAX, WireReader } from './wire-reader.ts'
 import { WireWriter } from './wire-writer.ts'
@@ -69,19 +72,38 @@ export function readRequest<Request extends Shape, Response extends Shape>(
   return kind.request.read(reader)
 }
 
+type ResponseHeader = Pick<RequestHeader, 'version' | 'correlationId'>
+
 /** The whole frame, in pieces. */
 export function writeResponse<Request extends Shape, Response extends Shape>(
   kind: Api<Request, Response>,
-  { version, correlationId }: Pick<RequestHeader, 'version' | 'correlationId'>,
+  header: ResponseHeader,
   response: WrittenShape<Response>,
 ): readonly Buffer[] {
+  const writer = beginResponse(kind, header)
+  kind.response.write(writer, response)
+  return finishResponse(writer)
+}
+
+/** `writeResponse` for large responses. */
+export function* writeResponseSliced(kind: Api, header: ResponseHeader, response: WrittenShape<Shape>): Sliced<readonly Buffer[]> {
+  yield
+  const writer = beginResponse(kind, header)
+  yield* must(kind.response.writeSliced, 'a response is a structure')(writer, response)
+  return finishResponse(writer)
+}
+
+function beginResponse(kind: ApiRange, { version, correlationId }: ResponseHeader): WireWriter {
   const writer = new WireWriter()
   writer.version = version
   writer.isFlexible = isFlexible(kind, version)
   writer.int32(0)
   writer.int32(correlationId)
   if (kind.key !== API_VERSIONS_KEY) writer.noTags()
-  kind.response.write(writer, response)
+  return writer
+}
+
+function finishResponse(writer: WireWriter): readonly Buffer[] {
   const pieces = writer.finish()
   pieces[0]?.writeInt32BE(writer.size - 4, 0)
   return pieces

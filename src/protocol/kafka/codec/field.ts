@@ -4,19 +4,28 @@
 //   struct({ name: string, topicId: uuid.since(10, NO_UUID), partitions: list({ index: int32 }) })
 //
 // A field with a fallback has that value in the versions that lack it, and may be left out by whoever writes.
+import type { Sliced } from '#base/pace/slicer'
 import { malformed, type WireReader } from './wire-reader.ts'
 import type { WireWriter } from './wire-writer.ts'
 
 export const NO_UUID = '0'.repeat(32)
 
+/** Array elements that are written between two pauses. Each may have arrays of its own. */
+const SLICE_ELEMENTS = 64
+
+type SlicedWrite<Written> = (writer: WireWriter, value: Written) => Sliced<void>
+
 /** `Read` is what is read, `Written` what may be written. */
 export class Field<Read, Written = Read> {
   readonly read: (reader: WireReader) => Read
   readonly write: (writer: WireWriter, value: Written) => void
+  /** Of arrays and of fields that may contain them: `write` with pauses. */
+  readonly writeSliced: SlicedWrite<Written> | undefined
 
-  constructor(read: (reader: WireReader) => Read, write: (writer: WireWriter, value: Written) => void) {
+  constructor(read: (reader: WireReader) => Read, write: (writer: WireWriter, value: Written) => void, writeSliced?: SlicedWrite<Written>) {
     this.read = read
     this.write = write
+    this.writeSliced = writeSliced
   }
 
   /** In all versions. */
@@ -33,11 +42,16 @@ export class Field<Read, Written = Read> {
   }
 
   between(first: number, last: number, fallback: Read & Written): Field<Read, Written | undefined> {
+    const { writeSliced } = this
     return new Field<Read, Written | undefined>(
       (reader) => (reader.version >= first && reader.version <= last ? this.read(reader) : fallback),
       (writer, value) => {
         if (writer.version >= first && writer.version <= last) this.write(writer, value === undefined ? fallback : value)
       },
+      writeSliced &&
+        function* (writer, value) {
+          if (writer.version >= first && writer.version <= last) yield* writeSliced(writer, value === undefined ? fallback : value)
+        },
     )
   }
 }
@@ -45,6 +59,7 @@ export class Field<Read, Written = Read> {
 interface AnyField {
   readonly read: (reader: WireReader) => unknown
   readonly write: (writer: WireWriter, value: never) => void
+  readonly writeSliced: SlicedWrite<never> | undefined
 }
 
 /** Fields in the order in which they are on the wire. */
@@ -119,13 +134,22 @@ export function nullableArray<Read, Written>(element: Field<Read, Written>): Fie
       writer.length(elements === null ? -1 : elements.length)
       for (const value of elements ?? []) element.write(writer, value)
     },
+    function* (writer, elements) {
+      writer.length(elements === null ? -1 : elements.length)
+      let count = 0
+      for (const value of elements ?? []) {
+        if (element.writeSliced === undefined) element.write(writer, value)
+        else yield* element.writeSliced(writer, value)
+        if (++count % SLICE_ELEMENTS === 0) yield
+      }
+    },
   )
 }
 
 /** Clients send null where the protocol has none, and mean no elements. */
 export function array<Read, Written>(element: Field<Read, Written>): Field<readonly Read[], readonly Written[]> {
-  const { read, write } = nullableArray(element)
-  return new Field<readonly Read[], readonly Written[]>((reader) => read(reader) ?? [], write)
+  const { read, write, writeSliced } = nullableArray(element)
+  return new Field<readonly Read[], readonly Written[]>((reader) => read(reader) ?? [], write, writeSliced)
 }
 
 export function struct<S extends Shape>(shape: S): Field<ReadShape<S>, WrittenShape<S>> {
@@ -139,6 +163,14 @@ export function struct<S extends Shape>(shape: S): Field<ReadShape<S>, WrittenSh
     },
     (writer, value) => {
       for (const [name, field] of fields) field.write(writer, (value as Readonly<Record<string, never>>)[name] as never)
+      writer.noTags()
+    },
+    function* (writer, value) {
+      for (const [name, field] of fields) {
+        const member = (value as Readonly<Record<string, never>>)[name] as never
+        if (field.writeSliced === undefined) field.write(writer, member)
+        else yield* field.writeSliced(writer, member)
+      }
       writer.noTags()
     },
   )

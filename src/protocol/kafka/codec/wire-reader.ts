@@ -7,12 +7,18 @@ import { ERROR_CODES } from '#base/error-code'
 export const ELEMENTS_MAX = 100_000
 /** Of a request that changes topics. */
 export const CHANGES_MAX = 10_000
+/** All strings of a request. Enough for ELEMENTS_MAX topic names of maximum length. */
+const STRING_BYTES_MAX = 32 * 1024 * 1024
+/** V8 hashes strings of this size by their length alone, so a Map of many of them takes quadratic time. No valid name is that long. */
+const LONG_STRINGS = { bytes: 16 * 1024, countMax: 64 } as const
 
 /** Every method throws invalid for bytes that can't be what is asked for, and tooLarge. */
 export class WireReader {
   readonly #bytes: Buffer
   #at: number
   #elements = 0
+  #stringBytes = 0
+  #longStrings = 0
   elementsMax = ELEMENTS_MAX
   version = 0
   /** Lengths are variable integers, and structures end with tagged fields. */
@@ -21,6 +27,11 @@ export class WireReader {
   constructor(bytes: Buffer, at = 0) {
     this.#bytes = bytes
     this.#at = at
+  }
+
+  /** Array elements read so far. */
+  get elements(): number {
+    return this.#elements
   }
 
   int8(): number {
@@ -52,6 +63,14 @@ export class WireReader {
     if (length < 0) return null
     if (length > 0x7fff) throw malformed('a text is longer than 32,767 bytes')
     const at = this.#take(length)
+    this.#stringBytes += length
+    if (this.#stringBytes > STRING_BYTES_MAX)
+      throw new PlatformError(ERROR_CODES.tooLarge, `the strings of a request exceed ${STRING_BYTES_MAX} bytes`)
+    if (length >= LONG_STRINGS.bytes && ++this.#longStrings > LONG_STRINGS.countMax)
+      throw new PlatformError(
+        ERROR_CODES.tooLarge,
+        `a request has more than ${LONG_STRINGS.countMax} strings of ${LONG_STRINGS.bytes} bytes or more`,
+      )
     return this.#bytes.toString('utf8', at, at + length)
   }
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hands a request to the service of its kind, if its client may ask, and writes the response.
+import { Slicer } from '#base/pace/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
-import { API_VERSIONS_KEY, type ApiRange, type RequestHeader, readRequest, writeResponse } from '../codec/api.ts'
-import type { Shape } from '../codec/field.ts'
+import { API_VERSIONS_KEY, type ApiRange, type RequestHeader, readRequest, writeResponse, writeResponseSliced } from '../codec/api.ts'
+import type { ReadShape, Shape } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { WireReader } from '../codec/wire-reader.ts'
 import type { Login } from '../security/login.ts'
@@ -28,13 +29,20 @@ interface Entry {
 
 const NO_RESPONSE: Response = Object.freeze([])
 
+/** A request with more array elements is answered in a later event-loop turn than it is parsed, and its response is encoded in slices. */
+const ONE_TURN_ELEMENTS_MAX = 1000
+
 export class Dispatcher {
   readonly #clock: Clock
+  readonly #slicer: Slicer
   readonly #entries = new Map<number, Entry>()
+  /** Resolves when the last postponed request of a connection is due. */
+  readonly #postponed = new WeakMap<Caller, Promise<void>>()
   readonly #ranges: readonly ApiRange[]
 
   constructor({ clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics }, services: readonly Service[]) {
     this.#clock = clock
+    this.#slicer = new Slicer(clock)
     const open = [serve(API_VERSIONS, () => versions), ...saslServices(clock, (caller) => (caller as Guest).login)]
     for (const service of [...open, ...services]) {
       const { key, name } = service.api
@@ -63,12 +71,26 @@ export class Dispatcher {
     }
     metrics.count.add(1)
     const begunMs = this.#clock.monotonic()
-    const written = (answer: Answer<Shape>): Response => {
+    const request = readRequest(service.api, version, reader)
+    const isLarge = reader.elements > ONE_TURN_ELEMENTS_MAX
+    const written = (answer: Answer<Shape>): Response | Promise<Response> => {
       metrics.seconds.add((this.#clock.monotonic() - begunMs) / 1000)
-      return answer === undefined ? NO_RESPONSE : writeResponse(service.api, header, answer)
+      if (answer === undefined) return NO_RESPONSE
+      return isLarge ? this.#slicer.run(writeResponseSliced(service.api, header, answer)) : writeResponse(service.api, header, answer)
     }
-    const answer = service.answer(readRequest(service.api, version, reader), { caller, version, clientId, releaseBytes })
+    const call = { caller, version, clientId, releaseBytes }
+    const answer = isLarge || this.#postponed.has(caller) ? this.#postpone(service, request, call, isLarge) : service.answer(request, call)
     return answer instanceof Promise ? answer.then(written) : written(answer)
+  }
+
+  /** A large request waits for the next turn. Requests that overlap it wait behind it, so that their service gets them in order. */
+  async #postpone(service: Service, request: ReadShape<Shape>, call: Call, isLarge: boolean): Promise<Answer<Shape>> {
+    const earlier = this.#postponed.get(call.caller) ?? Promise.resolve()
+    const due = earlier.then(() => (isLarge ? new Promise<void>((resolve) => this.#clock.after(0, resolve)) : undefined))
+    this.#postponed.set(call.caller, due)
+    await due
+    if (this.#postponed.get(call.caller) === due) this.#postponed.delete(call.caller)
+    return service.answer(request, call)
   }
 
   /** Only ApiVersions has a response that a client of any version can read. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fetch: gathers the batches of the partitions that a consumer names, and waits for more while there are too few. There are no fetch sessions, so every request is whole.
+import { SLICE_ITEMS } from '#base/pace/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import type { Counter, Metrics } from '#base/port/metrics'
@@ -82,9 +83,13 @@ export class FetchService {
       // An error is told at once.
       await this.#gather(fetches, room, { ...request, bytesMin: fetches.length < all.length ? 0 : request.bytesMin }, call, untilMs)
       const topics: Response['topics'][number][] = []
+      let answered = 0
       for (const [at, { name, id }] of request.topics.entries()) {
         const partitions: Result[] = []
-        for (const one of byTopic[at] ?? []) partitions.push(one instanceof PartitionFetch ? await this.#resultOf(one, request, call) : one)
+        for (const one of byTopic[at] ?? []) {
+          if (++answered % SLICE_ITEMS === 0) await this.#parts.share.enter()
+          partitions.push(one instanceof PartitionFetch ? await this.#resultOf(one, request, call) : one)
+        }
         topics.push({ name, id, partitions })
       }
       return { topics }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // ListOffsets and OffsetForLeaderEpoch: places in partitions. An answer knows all that was acknowledged before the request, through whichever node.
+
+import type { LoopShare } from '#base/pace/loop-share'
+import { SLICE_ITEMS } from '#base/pace/slicer'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'
@@ -15,6 +18,7 @@ export interface OffsetParts {
   readonly lookup: PartitionLookup
   readonly ends: PartitionEnds
   readonly search: TimeSearch
+  readonly share: LoopShare
 }
 
 /** What ListOffsets may ask for in place of a time. Nothing is in tiered storage, so -5, the last offset there, finds nothing. */
@@ -65,9 +69,11 @@ export class OffsetService {
     const known = byTopic.flat().filter((one) => 'topic' in one)
     const failure = known.length === 0 ? undefined : await ends.catchUp(known).catch((error: unknown) => codeOfFailure(error, caller))
     const topics = []
+    let answered = 0
     for (const [at, { name }] of named.entries()) {
       const partitions: Outcome[] = []
       for (const one of byTopic[at] ?? []) {
+        if (++answered % SLICE_ITEMS === 0) await this.#parts.share.enter()
         if (caller.isClosed) break
         const found =
           'error' in one

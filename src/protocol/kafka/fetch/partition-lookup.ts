@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the partitions that a consumer names, or the code with which each is refused.
+import { SLICE_ITEMS, type Sliced, type Slicer } from '#base/pace/slicer'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import { NO_UUID } from '../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
@@ -17,10 +18,12 @@ export interface NamedTopic<Partition extends { readonly index: number } = { rea
 export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate'>
 
 export class PartitionLookup {
+  readonly #slicer: Slicer
   readonly #topics: FoundTopics
   readonly #standing: Pick<ClusterStanding, 'hasMetadata'> | undefined
 
-  constructor(topics: FoundTopics, standing: Pick<ClusterStanding, 'hasMetadata'> | undefined) {
+  constructor(topics: FoundTopics, standing: Pick<ClusterStanding, 'hasMetadata'> | undefined, slicer: Slicer) {
+    this.#slicer = slicer
     this.#topics = topics
     this.#standing = standing
   }
@@ -44,15 +47,16 @@ export class PartitionLookup {
         () => undefined,
         (error: unknown) => codeOfFailure(error, caller),
       )
-    return named.map((one) => {
-      const topic = this.#topicOf(one)
-      const refusal = this.#refusalOf(one, topic, caller, failure)
-      return one.partitions.map((partition) =>
-        refusal === undefined && hasPartition(topic, partition.index)
-          ? found(topic, partition)
-          : refused(refusal ?? failure ?? KAFKA_ERROR.unknownTopicOrPartition, partition),
-      )
-    })
+    return await this.#slicer.run(
+      mapPartitions(named, (one) => {
+        const topic = this.#topicOf(one)
+        const refusal = this.#refusalOf(one, topic, caller, failure)
+        return (partition) =>
+          refusal === undefined && hasPartition(topic, partition.index)
+            ? found(topic, partition)
+            : refused(refusal ?? failure ?? KAFKA_ERROR.unknownTopicOrPartition, partition)
+      }),
+    )
   }
 
   /** A client without the right does not learn whether there is a topic of a name. */
@@ -73,3 +77,21 @@ export class PartitionLookup {
 }
 
 const isById = (named: NamedTopic): named is NamedTopic & { readonly id: string } => named.id !== undefined && named.id !== NO_UUID
+
+function* mapPartitions<Partition extends { readonly index: number }, Result>(
+  named: readonly NamedTopic<Partition>[],
+  mapperOf: (topic: NamedTopic) => (partition: Partition) => Result,
+): Sliced<Result[][]> {
+  const results: Result[][] = []
+  let count = 0
+  for (const topic of named) {
+    const map = mapperOf(topic)
+    const ofTopic: Result[] = []
+    for (const partition of topic.partitions) {
+      ofTopic.push(map(partition))
+      if (++count % SLICE_ITEMS === 0) yield
+    }
+    if (results.push(ofTopic) % SLICE_ITEMS === 0) yield
+  }
+  return results
+}

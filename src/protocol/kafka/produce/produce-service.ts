@@ -4,6 +4,7 @@
 
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { Slicer } from '#base/pace/slicer'
+import { inTurns } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
@@ -133,7 +134,7 @@ export class ProduceService {
 
   /** Looks topics up, makes logs, and waits for room. An entry for which that fails is given the reason. */
   async #prepare(entries: readonly Entry[], caller: Caller, expired: Promise<void>): Promise<void> {
-    const { topics, alarms } = this.#parts
+    const { ports, topics, alarms } = this.#parts
     const open = entries.filter(({ refusal }) => refusal === undefined)
     await alarms.lifted(caller, expired)
     if (alarms.isRaised) return
@@ -142,10 +143,14 @@ export class ProduceService {
       const refusal = await topics.upToDate().then(() => UNKNOWN_PARTITION, notNow)
       for (const entry of unknown) if (this.#topicOf(entry) === undefined) entry.refusal = refusal
     }
-    const creations = open.map(async (entry) => {
+    const creations: Promise<unknown>[] = []
+    const create = async (topic: KafkaTopic, entry: Entry): Promise<void> => {
+      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, notNow)
+    }
+    await inTurns(ports.clock, open, (entry) => {
       const topic = this.#topicOf(entry)
       if (topic === undefined || topic.filter !== undefined || topics.logOf(topic, entry.index) !== undefined) return
-      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, notNow)
+      creations.push(create(topic, entry))
     })
     await Promise.all(creations)
   }

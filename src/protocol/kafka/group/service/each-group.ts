@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests that name many groups.
+import { inTurns } from '#base/pace/turns'
 import type { GroupSide } from './group-side.ts'
 
 /** Groups that are read from the store, or deleted, at the same time for one request. */
@@ -11,7 +12,9 @@ export async function forEachGroup<Asked extends string | { readonly groupId: st
   asked: readonly Asked[],
   answer: (group: Asked) => Answer | Promise<Answer>,
 ): Promise<readonly Answer[]> {
-  const groups = [...new Map(asked.map((group) => [typeof group === 'string' ? group : group.groupId, group])).values()]
+  const distinct = new Map<string, Asked>()
+  await inTurns(ports.clock, asked, (group) => void distinct.set(typeof group === 'string' ? group : group.groupId, group))
+  const groups = [...distinct.values()]
   const answers: Answer[] = []
   for (let at = 0; at < groups.length; at += AT_ONCE) {
     if (at > 0) await new Promise<void>((resolve) => ports.clock.after(0, resolve))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // CreateTopics and CreatePartitions.
+import { mapInTurns } from '#base/pace/turns'
 import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
@@ -54,20 +55,19 @@ export const CREATE_PARTITIONS = api(
   { throttleMs: int32.or(0), topics: list({ name: string, error: int16, message: nullableString }) },
 )
 
-export const createTopicsService = ({ topics, places, settings }: TopicSide): Service =>
+export const createTopicsService = ({ context, topics, places, settings }: TopicSide): Service =>
   serve(CREATE_TOPICS, async ({ topics: wanted, validateOnly }, { caller }) => {
+    const hasQuota = isRestricted(caller.rights)
     const outcomes = await eachOnce(
       wanted,
       ({ name }) => name,
       // Rights are rules about valid names.
       async (one) =>
         checkName(one.name) ??
-        (caller.rights.mayWrite(one.name)
-          ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota: isRestricted(caller.rights) })
-          : notAuthorized()),
+        (caller.rights.mayWrite(one.name) ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota }) : notAuthorized()),
     )
     return {
-      topics: outcomes.map(([{ name }, outcome]) => ({
+      topics: await mapInTurns(context.ports.clock, outcomes, ([{ name }, outcome]) => ({
         name,
         ...errorOf(outcome),
         ...(!(outcome instanceof Refusal) && {

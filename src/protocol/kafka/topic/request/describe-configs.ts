@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeConfigs, of topics, of groups and of this broker.
+import { inTurns, mapInTurns } from '#base/pace/turns'
 import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableArray, nullableString, string } from '../../codec/field.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
@@ -41,11 +42,14 @@ export const DESCRIBE_CONFIGS = api(
 
 export const describeConfigsService = (side: TopicSide): Service =>
   serve(DESCRIBE_CONFIGS, async ({ resources, wantsSynonyms, wantsDocumentation }, { caller }) => {
-    const wanted = [...new Map(resources.map((resource) => [keyOfResource(resource), resource])).values()]
+    const { clock } = side.context.ports
+    const distinct = new Map<string, (typeof resources)[number]>()
+    await inTurns(clock, resources, (resource) => void distinct.set(keyOfResource(resource), resource))
+    const wanted = [...distinct.values()]
     // Tools read back what they have just set through another node. Without the metadata they get what this node knows.
     const caughtUp = wanted.some(({ type }) => type === RESOURCE.topic) ? await orTimeout(side.topics.upToDate()) : undefined
     return {
-      resources: wanted.map(({ type, name, keys }) => {
+      resources: await mapInTurns(clock, wanted, ({ type, name, keys }) => {
         const outcome = settingsOf(side, caller, { type, name }) ?? caughtUp ?? unknownTopic(name)
         const named = new Set(keys)
         const shown = outcome instanceof Refusal ? [] : outcome.filter((setting) => named.size === 0 || named.has(setting.name))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Metadata: the brokers, and for each partition the one to go to. Creates the topics that are asked for, where client and setting allow that.
+import { inTurns, mapInTurns } from '#base/pace/turns'
 import { namingLiveNodes } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
@@ -78,16 +79,26 @@ function answerNow(side: TopicSide, request: Request, call: Call): Response | Pr
       seen.map((topic) => describe(side, request, call, topic)),
     )
   }
-  const wanted = [...new Map(request.topics.map((one) => [isById(one) ? `/${one.id}` : one.name, one])).values()]
-  const answer = (errors: ReadonlyMap<Wanted, KafkaError>): Response =>
-    respond(
-      side,
-      request,
-      call,
-      wanted.map((one) => answerFor(side, request, call, one, errors.get(one))),
-    )
-  const missing = wanted.filter((one) => find(side, one) === undefined && refusalOf(call, one) === undefined)
-  return missing.length === 0 ? answer(new Map()) : lookFor(side, request, call, missing).then(answer)
+  return answerNamed(side, request, call, request.topics)
+}
+
+async function answerNamed(side: TopicSide, request: Request, call: Call, named: readonly Wanted[]): Promise<Response> {
+  const { clock } = side.context.ports
+  const wanted = new Map<string | null, Wanted>()
+  const missing: Wanted[] = []
+  await inTurns(clock, named, (one) => {
+    const key = isById(one) ? `/${one.id}` : one.name
+    if (wanted.has(key)) return
+    wanted.set(key, one)
+    if (find(side, one) === undefined && refusalOf(call, one) === undefined) missing.push(one)
+  })
+  const errors = missing.length === 0 ? undefined : await lookFor(side, request, call, missing)
+  return respond(
+    side,
+    request,
+    call,
+    await mapInTurns(clock, wanted.values(), (one) => answerFor(side, request, call, one, errors?.get(one))),
+  )
 }
 
 const isById = ({ id, name }: Wanted): boolean => name === null || id !== NO_UUID
@@ -101,6 +112,8 @@ function refusalOf({ caller }: Call, wanted: Wanted): KafkaError | undefined {
   const name = wanted.name ?? ''
   return checkName(name)?.error ?? (caller.rights.sees(name) ? undefined : KAFKA_ERROR.topicAuthorizationFailed)
 }
+
+const CREATED_AT_ONCE = 256
 
 /** Catches up with the other nodes, and creates what is still missing. Resolves with the errors that say more than "unknown". */
 async function lookFor(side: TopicSide, request: Request, { caller }: Call, missing: readonly Wanted[]): Promise<Map<Wanted, KafkaError>> {
@@ -118,7 +131,10 @@ async function lookFor(side: TopicSide, request: Request, { caller }: Call, miss
     caller.refused('a topic was not created', { topic: name, reason: outcome.message })
     errors.set(wanted, outcome.error === KAFKA_ERROR.requestTimedOut ? KAFKA_ERROR.leaderNotAvailable : outcome.error)
   }
-  await Promise.all(missing.map(create))
+  for (let at = 0; at < missing.length; at += CREATED_AT_ONCE) {
+    if (at > 0) await new Promise<void>((resolve) => context.ports.clock.after(0, resolve))
+    await Promise.all(missing.slice(at, at + CREATED_AT_ONCE).map(create))
+  }
   return errors
 }
 

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
-import { readRequest } from '../../../../../src/protocol/kafka/codec/api.ts'
+import { runSync } from '#base/pace/slicer'
+import { readRequest, writeResponse, writeResponseSliced } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
 import { damaged, describedApis, RandomRequests } from '../../../../cluster/kafka/random-requests.ts'
 import { Seeded } from '../../../../fuzz/seeded.ts'
@@ -60,4 +62,29 @@ test('a corrupt request of any API and version is parsed or refused, with work a
     }
   }
   assert.ok(outcomes.parsed > 1000 && outcomes.refused > 1000, JSON.stringify(outcomes))
+})
+
+test('the strings of one request are limited in total size and in the number of very long ones', () => {
+  for (const [length, count] of [
+    [16_384, 64],
+    [8192, 4096],
+  ] as const) {
+    const one = Buffer.alloc(2 + length, 'a')
+    one.writeInt16BE(length)
+    const reader = new WireReader(Buffer.alloc(one.length * (count + 1), one))
+    for (let left = count; left > 0; left--) reader.string()
+    assert.throws(() => reader.string(), /strings/)
+  }
+})
+
+test('a response of any API and version has the same bytes when it is encoded in slices', async () => {
+  const values = new RandomRequests(new Seeded(2))
+  values.string = () => 'text'
+  values.bytes = () => Buffer.of(1)
+  for (const api of (await describedApis()).values()) {
+    for (values.version = api.versions[0]; values.version <= api.versions[1]; values.version++) {
+      const given = [api, { version: values.version, correlationId: 1 }, api.response.read(values) as never] as const
+      assert.deepEqual(Buffer.concat(runSync(writeResponseSliced(...given))), Buffer.concat(writeResponse(...given)), api.name)
+    }
+  }
 })

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
+import { Slicer } from '#base/pace/slicer'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { NO_UUID } from '../../../../../src/protocol/kafka/codec/field.ts'
@@ -45,7 +46,7 @@ function rig(filter?: string) {
     reader: new PartitionReader(clock, logs, new ViewBatches(PROPERTIES)),
     share: new LoopShare(clock),
     losses: new LossNotice(clock, brokers, waiters),
-    lookup: new PartitionLookup(topics, node),
+    lookup: new PartitionLookup(topics, node, new Slicer(clock)),
   })
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
   const begin = (
