@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isLinkLocal } from '#base/ip-network'
+import type { Clock } from '#base/port/clock'
 import { hostUrls } from '#base/text/host-urls'
 import type { WriteOutcome } from './sink.ts'
 
@@ -32,8 +33,16 @@ export const AUTHORITY = z
   .describe('The authority that signed the certificate of the server, in PEM: "${file:ca.pem}". Without it, those that Node.js trusts.')
 
 /** Only a missing package and a certificate that nobody trusts do not pass by waiting. Clients give the latter codes of their own, but keep the words of OpenSSL. */
-export function connectionOutcome(error: unknown): WriteOutcome {
+export function connectionOutcome(error: unknown): Extract<WriteOutcome, { readonly kind: 'blocked' | 'retry' }> {
   const reason = messageOf(error) || String((error as NodeJS.ErrnoException).code ?? error)
   const isSetUp = isPlatformError(error, ERROR_CODES.platformUnsupported) || /certificate/i.test(reason)
   return { kind: isSetUp ? 'blocked' : 'retry', reason }
+}
+
+/** Rejects when `answer` has not settled in time. The caller must then close the connection. */
+export function answerWithin<T>(clock: Clock, timeoutMs: number, answer: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(timeoutMs, () => reject(new Error(`no answer within ${timeoutMs} ms`)))
+    answer.finally(() => timer.cancel()).then(resolve, reject)
+  })
 }

@@ -84,6 +84,7 @@ async function calmRequestQueues(): Promise<void> {
 interface KafkaError extends Error {
   /** Name of an error code of the protocol. */
   readonly type?: string
+  readonly retriable?: boolean
 }
 
 /** The client wraps an error once for each layer that has tried again. */

@@ -26,9 +26,9 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, fu
   return [...further.filter(([name]) => !OWN_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
 }
 
-/** As the client takes them. Values of one name keep their order. */
-export function byName(headers: readonly Header[]): Record<string, (string | Buffer)[]> {
-  const values = Object.create(null) as Record<string, (string | Buffer)[]>
+/** As kafkajs and MQTT.js take them. Values of one name keep their order. */
+export function byName<T>(headers: readonly (readonly [string, T])[]): Record<string, T[]> {
+  const values = Object.create(null) as Record<string, T[]>
   for (const [name, value] of headers) {
     values[name] ??= []
     values[name].push(value)
@@ -47,7 +47,7 @@ export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly
       if (!Buffer.isBuffer(value)) continue
       const text = propertyText(value)
       if (name === HEADER.correlationData) found.correlationData = value.length <= PROPERTY_BYTES_MAX ? value : undefined
-      else if (text === undefined) continue
+      else if (text === undefined) userProperties.push(...base64Property(name, value))
       else if (name === HEADER.contentType) found.contentType = text
       else if (name === HEADER.responseTopic && /^[^+#]+$/.test(text)) found.responseTopic = text
       else if (name === HEADER.payloadFormat) found.isText = text === '1' && utf8Text(payload) !== undefined
@@ -62,7 +62,11 @@ export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly
 export function keyProperties(key: Buffer | null): readonly (readonly [string, string])[] {
   if (key === null) return []
   const text = propertyText(key)
-  if (text !== undefined) return [['kafka.key', text]]
-  const encoded = key.toString('base64')
-  return encoded.length <= PROPERTY_BYTES_MAX ? [['kafka.key_base64', encoded]] : []
+  return text === undefined ? base64Property('kafka.key', key) : [['kafka.key', text]]
+}
+
+/** Binary data as the user property NAME_base64; none when it is too long for one. */
+function base64Property(name: string, bytes: Buffer): readonly (readonly [string, string])[] {
+  const property = [`${name}_base64`, bytes.toString('base64')] as const
+  return property.every((text) => Buffer.byteLength(text) <= PROPERTY_BYTES_MAX) ? [property] : []
 }

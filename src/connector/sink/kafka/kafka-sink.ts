@@ -3,11 +3,12 @@
 import type { Message, Producer } from 'kafkajs'
 import { z } from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
-import { isPlatformError, PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
 import { markLeaving, mayLeave, type Passage } from '../passage.ts'
-import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { encodeEach, RecordError } from '../record-error.ts'
+import { utf8Text } from '../scalar.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
+import { payloadFor, requiredText } from '../template-bytes.ts'
 import { CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, openClient, passageOf, troubleOf } from './kafka-client.ts'
 import { byName, type Header, headersOf } from './kafka-headers.ts'
 
@@ -30,8 +31,10 @@ type Settings = z.output<typeof SCHEMA>
 const REQUEST_BYTES_MAX = 512 * 1024
 const RECORD_OVERHEAD_BYTES = 32
 const OF_RECORD = /^(MESSAGE_TOO_LARGE|RECORD_LIST_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP)$/
+const OF_TOPIC = /^(TOPIC_AUTHORIZATION_FAILED|INVALID_TOPIC_EXCEPTION|POLICY_VIOLATION)$/
 /** A topic that is created at its first use is unknown for a moment. */
 const CREATION_MS = 10_000
+const UNKNOWN_TOPICS_MAX = 10_000
 
 interface KafkaRecord {
   readonly topic: string
@@ -49,8 +52,8 @@ class KafkaSink implements Sink {
   readonly #settings: Settings
   readonly #services: SinkServices
   #producer: Promise<Producer> | undefined
-  /** Since when requests fail for a topic that is not there. */
-  #unknownSinceMs: number | undefined
+  /** By topic: since when its requests have failed with UNKNOWN_TOPIC_OR_PARTITION. */
+  readonly #unknownSinceMs = new Map<string, number>()
 
   constructor(settings: Settings, services: SinkServices) {
     this.#settings = settings
@@ -63,16 +66,8 @@ class KafkaSink implements Sink {
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const passage = passageOf(this.#settings, this.#services.cluster)
-    const refused: Refusal[] = []
-    const leaving: Numbered[] = []
-    for (const [index, record] of records.entries()) {
-      try {
-        if (mayLeave(record.properties, passage)) leaving.push({ index, ...kafkaRecordOf(this.#settings, record, passage) })
-      } catch (error) {
-        if (!isPlatformError(error)) throw error
-        refused.push({ index, reason: error.message })
-      }
-    }
+    const { encoded, refused } = encodeEach(records, (record) => mayLeave(record.properties, passage) ? kafkaRecordOf(this.#settings, record, passage) : undefined)
+    const leaving = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
     for (const request of requestsOf(leaving)) {
       const outcome = await this.#send(request)
       const { index } = request[0] as Numbered
@@ -97,7 +92,7 @@ class KafkaSink implements Sink {
       const connected = await producer
       if (records.length === 0) return { kind: 'done' }
       await connected.sendBatch({ topicMessages, acks: -1, timeout, compression: compression === 'gzip' ? 1 : 0 })
-      this.#unknownSinceMs = undefined
+      for (const { topic } of topicMessages) this.#unknownSinceMs.delete(topic)
       return { kind: 'done' }
     } catch (error) {
       const { type = '', message } = causeOf(error)
@@ -107,12 +102,35 @@ class KafkaSink implements Sink {
         this.#producer = undefined
         void disconnect(producer)
       }
-      if (type !== 'UNKNOWN_TOPIC_OR_PARTITION') return troubleOf(error)
-      const nowMs = this.#services.clock.monotonic()
-      this.#unknownSinceMs ??= nowMs
-      const reason = `the cluster lacks a topic, and does not create it: ${topicMessages.map(({ topic }) => topic).join(' or ')}`
-      return { kind: nowMs - this.#unknownSinceMs < CREATION_MS ? 'retry' : 'blocked', reason }
+      return this.#classify(error, topicMessages.map(({ topic }) => topic))
     }
+  }
+
+  #classify(error: unknown, topics: readonly string[]): WriteOutcome {
+    const { type, retriable, message } = causeOf(error)
+    // When records choose their topic, one unusable topic must not block the others.
+    const unusable = this.#settings.topic.places.length > 0 ? 'suspect' : 'blocked'
+    if (type === 'UNKNOWN_TOPIC_OR_PARTITION') {
+      const reason = `the cluster lacks a topic, and does not create it: ${topics.join(' or ')}`
+      return { kind: this.#unknownForMs(topics) < CREATION_MS ? 'retry' : unusable, reason }
+    }
+    if (OF_TOPIC.test(type ?? '')) return { kind: unusable, reason: message }
+    const trouble = troubleOf(error)
+    const isUnexplained = type === 'CORRUPT_MESSAGE' || (type !== undefined && retriable === false)
+    return trouble.kind === 'retry' && isUnexplained ? { ...trouble, kind: 'suspect' } : trouble
+  }
+
+  /** Records a failure for `topics`, and returns the longest time for which one of them has failed. */
+  #unknownForMs(topics: readonly string[]): number {
+    const nowMs = this.#services.clock.monotonic()
+    if (this.#unknownSinceMs.size > UNKNOWN_TOPICS_MAX) this.#unknownSinceMs.clear()
+    let earliestMs = nowMs
+    for (const topic of topics) {
+      const sinceMs = this.#unknownSinceMs.get(topic) ?? nowMs
+      this.#unknownSinceMs.set(topic, sinceMs)
+      earliestMs = Math.min(earliestMs, sinceMs)
+    }
+    return nowMs - earliestMs
   }
 }
 
@@ -132,18 +150,18 @@ async function connectProducer(settings: Settings, name: string): Promise<Produc
 const disconnect = async (producer: Promise<Producer> | undefined): Promise<void> =>
   await producer?.then((connected) => connected.disconnect()).catch(() => undefined)
 
-/** Throws invalid when the record makes no topic. */
+/** Throws a RecordError when a template cannot be filled. */
 function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkRecord, passage: Passage): KafkaRecord {
-  const name = fillTemplate(topic, record, textOf)
+  const name = fillTemplate(topic, record, requiredText)
   // Kafka's own topics begin with two underscores.
   if (!KAFKA_TOPIC_NAME.test(name) || (name.startsWith('__') && topic.places.length > 0))
-    throw new PlatformError(ERROR_CODES.invalid, `'${name}' is no topic of Kafka to produce to`)
-  const value = payload === undefined ? record.payload : Buffer.from(fillTemplate(payload, record, textOf))
-  const further = Object.entries(headers).map(([header, template]): Header => [header, fillTemplate(template, record, textOf)])
+    throw new RecordError(`'${name}' is no topic of Kafka to produce to`)
+  const value = payloadFor(payload, record)
+  const further = Object.entries(headers).map(([header, template]): Header => [header, fillTemplate(template, record, utf8Text)])
   const passedOn = markLeaving(record.properties, passage).filter(([header]) => !Object.hasOwn(headers, header))
   return {
     topic: name,
-    key: key === undefined ? record.topic : fillTemplate(key, record, textOf),
+    key: key === undefined ? record.topic : fillTemplate(key, record, utf8Text),
     value: record.retain && record.payload.length === 0 ? null : value,
     headers: headersOf(record, [...passedOn, ...further]),
     timeMs: record.timeMs,

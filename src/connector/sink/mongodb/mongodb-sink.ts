@@ -3,13 +3,13 @@
 
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
-import { formatRfc3339 } from '#base/text/rfc3339'
-import { withDoubles } from '#base/value/value'
-import { payloadOf } from '#contract/record/payload'
+import { type Encoded, encodeEach } from '../record-error.ts'
 import { recordJson } from '../record-json.ts'
 import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
+import { type Document, documentOf } from './document.ts'
+import { type CollectionOptions, collectionOptions, storedIds } from './time-series.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['mongodb', 'mongodb+srv'], 'mongodb://user:password@host:27017/database').describe(
@@ -35,18 +35,21 @@ interface WriteError {
 }
 
 const DUPLICATE_KEY = 11000
-/** Of a document, but not for what is in it: the server ends, is no primary any more, has a conflict or no space. */
-const PASSING: readonly number[] = [50, 91, 112, 189, 262, 10107, 11600, 11602, 13435, 14031]
+/** Unreachable shards, timeouts, shutdown, failover, write conflicts, a full disk and throttling. */
+const TRANSIENT: readonly unknown[] = [6, 7, 50, 89, 91, 112, 133, 134, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436, 14031, 16500]
+/** A document's values, size or depth, or a validator or index that rejects it. */
+const OF_DOCUMENT: readonly number[] = [2, 14, 15, 52, 53, 121, 171, 10334, DUPLICATE_KEY, 16755, 17262, 17280]
 /** Logins, rights, and names that take no documents. */
 const OF_SET_UP: readonly unknown[] = [13, 18, 20, 59, 72, 73, 115, 166, 8000]
 /** BSONObjectTooLarge. */
 const TOO_LARGE = 10334
 
-type Way = Awaited<ReturnType<typeof openWay>>
+type Connection = Awaited<ReturnType<typeof connect>>
 
 class MongodbSink implements Sink {
   readonly #settings: Settings
-  #way: Promise<Way> | undefined
+  #connection: Promise<Connection> | undefined
+  #options: CollectionOptions | undefined
 
   constructor(settings: Settings) {
     this.#settings = settings
@@ -58,22 +61,31 @@ class MongodbSink implements Sink {
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const { collection, timeout } = this.#settings
-    this.#way ??= openWay(this.#settings).catch((error: unknown) => {
-      this.#way = undefined
+    this.#connection ??= connect(this.#settings).catch((error: unknown) => {
+      this.#connection = undefined
       throw error
     })
     try {
-      const { client, dateOf, isAlone } = await this.#way
+      const { client, bson, isAlone } = await this.#connection
       if (records.length === 0) return { kind: 'done' }
+      this.#options ??= await collectionOptions(client.db(), collection)
+      const timeField = this.#options?.timeseries?.timeField
+      const { encoded, refused } = encodeEach(records, (record) => documentOf(bson, record, timeField))
+      const documents = encoded.map(({ value }) => value)
+      const stored = timeField === undefined ? undefined : await storedIds(client.db(), this.#settings, timeField, documents)
+      const sent = encoded.filter(({ value }) => stored?.has(value.get('_id')) !== true)
+      if (sent.length === 0) return { kind: 'done', refused }
       // As a command: its answer names each document that is refused, and does not throw it.
       const answer = await client.db().command({
         insert: collection,
         ordered: false,
         // A server on its own takes "majority" too, but answers then before it has them in the journal.
         writeConcern: { w: isAlone ? 1 : 'majority', j: true, wtimeout: timeout },
-        documents: records.map((record) => documentOf(record, dateOf)),
+        // The server gives up before the socket times out, so a retry does not overlap this attempt.
+maxTimeMS: timeout,
+documents: sent.map(({ value }) => value),
       })
-      return judge(answer as Answer)
+      return classify(answer as Answer, sent, refused)
     } catch (error) {
       return outcomeOf(error)
     }
@@ -81,11 +93,11 @@ class MongodbSink implements Sink {
 
   /** The client says goodbye by itself: it would wait for a server that is gone. */
   async close(): Promise<void> {
-    void this.#way?.then(({ client }) => client.close()).catch(() => undefined)
+    void this.#connection?.then(({ client }) => client.close()).catch(() => undefined)
   }
 }
 
-async function openWay({ url, ca, timeout }: Settings) {
+async function connect({ url, ca, timeout }: Settings) {
   const { MongoClient, BSON } = await loadOptional('mongodb', () => import('mongodb'))
   const client = new MongoClient(url, {
     appName: 'robustmq',
@@ -96,23 +108,15 @@ async function openWay({ url, ca, timeout }: Settings) {
   })
   // Those who wait for an answer are told.
   client.on('error', () => undefined)
-  const dateOf = (time: string): unknown => (BSON.EJSON.deserialize({ time: { $date: time } }) as { readonly time: unknown }).time
   try {
     await client.connect()
     // Members of a replica set name it, and routers of a sharded cluster say what they are.
     const { setName, msg } = await client.db().command({ hello: 1 })
-    return { client, dateOf, isAlone: setName === undefined && msg !== 'isdbgrid' }
+    return { client, bson: BSON, isAlone: setName === undefined && msg !== 'isdbgrid' }
   } catch (error) {
     void client.close().catch(() => undefined)
     throw error
   }
-}
-
-/** `dateOf` makes a time of the database. */
-function documentOf(record: SinkRecord, dateOf: (time: string) => unknown): Readonly<Record<string, unknown>> {
-  const { id, payloadBase64: _, ...others } = recordJson(record)
-  const payload = record.json === undefined ? payloadOf(record) : withDoubles(record.json)
-  return { _id: id, ...others, time: dateOf(formatRfc3339(record.timeMs)), payload }
 }
 
 interface Answer {
@@ -120,15 +124,16 @@ interface Answer {
   readonly writeConcernError?: { readonly errmsg: string }
 }
 
-function judge({ writeErrors = [], writeConcernError }: Answer): WriteOutcome {
+function classify({ writeErrors = [], writeConcernError }: Answer, sent: readonly Encoded<Document>[], unsent: readonly Refusal[]): WriteOutcome {
   // The primary has them, and may lose them with its life.
   if (writeConcernError !== undefined) return { kind: 'retry', reason: writeConcernError.errmsg }
-  const refused: Refusal[] = []
+  const refused = [...unsent]
   for (const { index, code, errmsg: reason, keyPattern } of writeErrors) {
-    if (PASSING.includes(code)) return { kind: 'retry', reason }
+    if (TRANSIENT.includes(code)) return { kind: 'retry', reason }
     if (OF_SET_UP.includes(code)) return { kind: 'blocked', reason }
-    const isThere = code === DUPLICATE_KEY && keyPattern !== undefined && Object.keys(keyPattern).join() === '_id'
-    if (!isThere) refused.push({ index, reason })
+    if (!OF_DOCUMENT.includes(code)) return { kind: 'suspect', reason }
+    const isThere = code === DUPLICATE_KEY && (keyPattern === undefined ? /index: _id_\b/.test(reason) : Object.keys(keyPattern).join() === '_id')
+    if (!isThere) refused.push({ index: (sent[index] as Encoded<Document>).index, reason })
   }
   return { kind: 'done', refused }
 }
@@ -136,7 +141,8 @@ function judge({ writeErrors = [], writeConcernError }: Answer): WriteOutcome {
 function outcomeOf(error: unknown): WriteOutcome {
   const { code, name, message: reason } = error as { readonly code?: unknown; readonly name: string; readonly message: string }
   if (code === TOO_LARGE || name.startsWith('BSON') || name === 'RangeError') return { kind: 'refused', reason }
-  return OF_SET_UP.includes(code) ? { kind: 'blocked', reason } : connectionOutcome(error)
+  if (OF_SET_UP.includes(code) || name === 'MongoParseError') return { kind: 'blocked', reason }
+  return name === 'MongoServerError' && !TRANSIENT.includes(code) ? { kind: 'suspect', reason } : connectionOutcome(error)
 }
 
 export const MONGODB_SINK = sinkType({

@@ -14,7 +14,11 @@ declare module 'mongodb' {
     close(): Promise<void>
   }
   export const BSON: {
+    readonly Double: new (value: number) => unknown
+    /** Throws instead of rounding. */
+    readonly Decimal128: { fromString(text: string): unknown }
     readonly EJSON: {
+      serialize(value: unknown, options: { readonly relaxed: boolean }): unknown
       /** Values that JSON does not have stand in it as objects: {"$date": "2026-01-31T09:30:00.000Z"}. */
       deserialize(value: Document): unknown
     }

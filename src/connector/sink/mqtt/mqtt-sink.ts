@@ -4,10 +4,14 @@ import type { IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { loadOptional } from '#base/optional-package'
+import { byName } from '../kafka/kafka-headers.ts'
 import { markLeaving, mayLeave, type Passage } from '../passage.ts'
+import { encodeEach } from '../record-error.ts'
+import { AUTHORITY, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
+import { TEMPLATE } from '../template.ts'
+import { payloadFor } from '../template-bytes.ts'
 import { topicFor } from '../topic-name.ts'
 import { SendWindow } from './send-window.ts'
 import { Turns } from './turns.ts'
@@ -34,6 +38,7 @@ const SCHEMA = z.strictObject({
     .describe('QoS there. At 0, messages that are on their way when the connection breaks are lost.'),
   retain: z.boolean().default(true).describe('Retained messages are published as retained ones.'),
   hops_max: z.number().int().min(1).max(100).default(1).describe('A message that was passed on so often before is left out.'),
+  ca: AUTHORITY,
   timeout: DURATION.prefault('30s').describe('Messages without an acknowledgement are published again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -48,8 +53,8 @@ interface Message {
 
 type Trouble = Exclude<WriteOutcome, { readonly kind: 'done' }>
 
-/** Why, by the place of the record in the batch. */
-type Refused = Map<number, string>
+/** By the record's index in the batch. */
+type Refused = Map<number, Refusal>
 
 interface Published {
   /** So many, from the first on, need not come again. */
@@ -89,17 +94,9 @@ class MqttSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const refused: Refused = new Map()
-    const messages: Message[] = []
-    for (const [index, record] of records.entries()) {
-      if (!mayLeave(record.properties, this.#passage)) continue
-      try {
-        messages.push({ index, ...messageOf(this.#settings, record, this.#passage) })
-      } catch (error) {
-        if (!(error instanceof PlatformError)) throw error
-        refused.set(index, error.message)
-      }
-    }
+    const { encoded, refused: unsent } = encodeEach(records, (record) => mayLeave(record.properties, this.#passage) ? messageOf(this.#settings, record, this.#passage) : undefined)
+    const refused: Refused = new Map(unsent.map((refusal) => [refusal.index, refusal]))
+    const messages = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
     const { count, trouble } = await this.#publishAll(messages, refused)
     if (trouble === undefined) return { kind: 'done', refused: refusalsOf(refused, records.length) }
     if (count === 0) return trouble
@@ -132,7 +129,7 @@ class MqttSink implements Sink {
       else if (trouble.kind !== 'refused') return { count, trouble }
       else {
         const { index, payload } = some[0] as Message
-        refused.set(index, trouble.reason)
+        refused.set(index, { index, reason: trouble.reason })
         this.#refusedBytes = Math.min(this.#refusedBytes, payload.length)
         count++
         atOnce = Number.POSITIVE_INFINITY
@@ -144,32 +141,43 @@ class MqttSink implements Sink {
   async #publish(messages: readonly Message[], refused: Refused): Promise<Published> {
     const finished = new Set<Message>()
     let isConnected = false
-    this.#connection ??= this.#connect()
+    const forget = (): void => {
+      if (this.#connection === connecting) this.#connection = undefined
+    }
+    this.#connection ??= this.#connect(forget)
     const connecting = this.#connection
     try {
       const { client, window } = await connecting
       isConnected = true
+      const denied: Refusal[] = []
       const publish = async (message: Message): Promise<void> => {
         const { index, topic, payload, options } = message
         try {
           await window.pass(() => client.publishAsync(topic, payload, options))
         } catch (error) {
-          if (!OF_MESSAGE.includes((error as { readonly code?: unknown }).code)) throw error
-          refused.set(index, (error as Error).message)
+          const { code, message: reason } = error as MqttError
+          if (code === NOT_AUTHORIZED) {
+            denied.push({ index, reason })
+            return
+          }
+          if (!OF_MESSAGE.includes(code)) throw error
+          refused.set(index, { index, reason })
         }
         finished.add(message)
       }
       await this.#whileConnected(client, Promise.all(messages.map(publish)))
+      // When everything is denied, the user's permissions may be at fault rather than the topics.
+      if (denied[0] !== undefined && finished.size === 0) return { count: 0, trouble: { kind: 'suspect', reason: denied[0].reason } }
+      for (const refusal of denied) refused.set(refusal.index, refusal)
       return { count: messages.length }
     } catch (error) {
-      if (this.#connection === connecting) this.#connection = undefined
+      forget()
       void connecting.then(({ client }) => client.end(true)).catch(() => undefined)
       if (error instanceof PlatformError) throw error
       const count = messages.findIndex((message) => !finished.has(message))
       if (count === -1 && messages.length > 0) return { count: messages.length }
-      const trouble = judge(error)
-      const hasCode = typeof (error as { readonly code?: unknown }).code === 'number'
-      return { count, trouble, isOfMessage: isConnected && (trouble.kind === 'refused' || !hasCode) }
+      const trouble = (isConnected ? publishTrouble : connectTrouble)(error as MqttError)
+      return { count, trouble, isOfMessage: trouble.kind === 'refused' || trouble.kind === 'suspect' }
     }
   }
 
@@ -177,7 +185,7 @@ class MqttSink implements Sink {
   #whileConnected(client: MqttClient, published: Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const fail = (): void => reject(new Error('the connection was closed'))
-      const timer = this.#services.clock.after(this.#settings.timeout, () => reject(new Error('no acknowledgement in time')))
+      const timer = this.#services.clock.after(this.#settings.timeout, () => reject(Object.assign(new Error('no acknowledgement in time'), { code: 'ETIMEDOUT' })))
       client.once('close', fail)
       const say = ({ reasonCode }: { readonly reasonCode?: number }): void =>
         reject(Object.assign(new Error(`the other broker has ended the connection with the code ${reasonCode}`), { code: reasonCode }))
@@ -193,17 +201,20 @@ class MqttSink implements Sink {
     })
   }
 
-  async #connect(): Promise<Connection> {
+  async #connect(lost: () => void): Promise<Connection> {
     // All that a CommonJS package exports is in `default`, also in the program that is put into few files.
     const { default: mqtt } = await loadOptional('mqtt', () => import('mqtt'))
     const { name, cluster } = this.#services
-    const { url, username, password, client_id: clientId = `robustmq-${cluster}-${name}`, timeout } = this.#settings
+    const { url, username, password, ca, client_id: clientId = `robustmq-${cluster}-${name}`, timeout } = this.#settings
     const options = { clientId, protocolVersion: 5, clean: true, reconnectPeriod: 0, connectTimeout: timeout } as const
     const client = mqtt.connect(url, {
       ...options,
+      ...(ca !== undefined && { ca }),
       ...(username !== undefined && { username }),
       ...(password !== undefined && { password }),
     })
+    // A closed client would queue the next batch until the timeout.
+    client.once('close', lost)
     try {
       const { properties } = await new Promise<IConnackPacket>((resolve, reject) => {
         client.once('connect', resolve)
@@ -220,21 +231,20 @@ class MqttSink implements Sink {
 
 /** Of the first `count` records. */
 const refusalsOf = (refused: Refused, count: number): Refusal[] =>
-  [...refused].flatMap(([index, reason]) => (index < count ? [{ index, reason }] : []))
+  [...refused.values()].filter(({ index }) => index < count)
 
-/** Throws invalid when the record makes no topic. */
+/** Throws a RecordError when a template cannot be filled. */
 function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord, passage: Passage): Omit<Message, 'index'> {
   const { contentType, responseTopic, correlationData, isText } = record.properties
-  const userProperties = markLeaving(record.properties, passage)
-  const values = (name: string): string[] => userProperties.filter(([other]) => other === name).map(([, value]) => value)
+  const userProperties = byName(markLeaving(record.properties, passage))
   return {
     topic: topicFor(topic, record),
-    payload: payload === undefined ? record.payload : Buffer.from(fillTemplate(payload, record, textOf)),
+    payload: payloadFor(payload, record),
     options: {
       qos,
       retain: retain && record.retain,
       properties: {
-        userProperties: Object.fromEntries(userProperties.map(([name]) => [name, values(name)])),
+        userProperties,
         ...(contentType !== undefined && { contentType }),
         ...(responseTopic !== undefined && { responseTopic }),
         ...(correlationData !== undefined && { correlationData }),
@@ -250,12 +260,24 @@ const OF_MESSAGE: readonly unknown[] = [0x90, 0x95, 0x99]
 /** Codes of CONNACK that only people can change: bad user name or password, not authorized, banned, and the like. */
 const SET_UP: readonly unknown[] = [1, 2, 4, 5, 0x81, 0x82, 0x84, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
 
-function judge(error: unknown): Trouble {
-  const { code, message } = error as { readonly code?: unknown; readonly message?: string }
+const NOT_AUTHORIZED = 0x87
+const QOS_NOT_SUPPORTED = 0x9b
+
+/** Timeouts, and reason codes for shutdown, session takeover, throttling and redirection. */
+const TRANSIENT: readonly unknown[] = ['ETIMEDOUT', 0, 0x89, 0x8b, 0x8d, 0x8e, 0x93, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0]
+
+type MqttError = Error & { readonly code?: unknown }
+
+const connectTrouble = (error: MqttError): Trouble =>
+  SET_UP.includes(error.code) ? { kind: 'blocked', reason: error.message } : connectionOutcome(error)
+
+/** A broker may reject a message by closing the connection without a reason. */
+function publishTrouble({ code, message }: MqttError): Trouble {
   const reason = message || String(code)
   // Mosquitto answers messages that are too large with a code that PUBACK does not have.
   if (OF_MESSAGE.includes(code) || /^Invalid pub(ack|rec) reason code/.test(reason)) return { kind: 'refused', reason }
-  return { kind: SET_UP.includes(code) ? 'blocked' : 'retry', reason }
+  if (code === QOS_NOT_SUPPORTED) return { kind: 'blocked', reason: 'the other broker does not support this QoS: lower `qos`' }
+  return { kind: TRANSIENT.includes(code) ? 'retry' : 'suspect', reason }
 }
 
 export const MQTT_SINK = sinkType({
@@ -263,6 +285,7 @@ export const MQTT_SINK = sinkType({
   summary: 'Publishes messages at another MQTT broker (bridge).',
   schema: SCHEMA,
   secrets: ['password'],
+  defects: ({ url, ca }) => (ca !== undefined && /^(mqtt|ws):/.test(url) ? ['ca: needs a URL that begins with mqtts:// or wss://'] : []),
   batch: () => ({ records: 100, waitMs: 0 }),
   open: (settings, services) => new MqttSink(settings, services),
   preview: (settings, record) => {

@@ -19,7 +19,9 @@ declare module 'amqplib' {
     ): boolean
     checkQueue(queue: string): Promise<{ readonly messageCount: number }>
     deleteQueue(queue: string): Promise<unknown>
-    assertQueue(queue: string, options: { readonly durable: boolean }): Promise<unknown>
+    assertQueue(queue: string, options: { readonly durable: boolean; readonly arguments?: object }): Promise<unknown>
+    bindQueue(queue: string, exchange: string, routingKey: string): Promise<unknown>
+    get(queue: string, options: { readonly noAck: boolean }): Promise<false | { readonly content: Buffer; readonly properties: { readonly headers: object } }>
   }
   export interface ChannelModel extends Emitter {
     createConfirmChannel(): Promise<ConfirmChannel>

@@ -3,10 +3,13 @@
 import type { ChannelModel, ConfirmChannel, ReturnedMessage } from 'amqplib'
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
-import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
+import { type Encoded, encodeEach } from '../record-error.ts'
+import { utf8Text } from '../scalar.ts'
+import { AUTHORITY, answerWithin, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
+import { fillTemplate, TEMPLATE } from '../template.ts'
+import { propertiesOf, shortString } from './properties.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['amqp', 'amqps'], 'amqp://user:password@host:5672').describe(
@@ -27,27 +30,35 @@ const SCHEMA = z.strictObject({
 })
 type Settings = z.output<typeof SCHEMA>
 
-const ROUTING_KEY_BYTES_MAX = 255
 /** Closing codes of AMQP 0-9-1: logins, rights, and things that are missing. */
 const OF_SET_UP: readonly unknown[] = [402, 403, 404, 405, 530, 540]
-/** PRECONDITION_FAILED: a message that is larger than the server allows. */
-const TOO_LARGE = 406
+/** CONNECTION_FORCED, RESOURCE_ERROR and INTERNAL_ERROR. */
+const TRANSIENT: readonly unknown[] = [320, 506, 541]
 
-interface Way {
+interface Message {
+  readonly routingKey: string
+  readonly properties: Readonly<Record<string, unknown>>
+}
+
+interface Connection {
   readonly model: ChannelModel
-  readonly channel: ConfirmChannel
-  /** Ids of messages that no queue takes, with the reason. */
-  readonly returned: Map<string, string>
-  /** Why the server has closed the way. */
-  closedBy: Error | undefined
-  /** Why it takes no more messages for the moment. */
+  /** Each write has a channel to itself: the server rejects a message by closing its channel, which must not fail other writes. */
+  readonly idle: Publisher[]
+  /** The resource alarm for which the server has stopped reading. */
   blockedBy: string | undefined
+}
+
+interface Publisher {
+  readonly channel: ConfirmChannel
+  /** Reasons by the ids of unroutable messages, which are returned before they are confirmed. */
+  readonly returned: Map<string, string>
+  closedBy: Error | undefined
 }
 
 class RabbitmqSink implements Sink {
   readonly #settings: Settings
   readonly #services: SinkServices
-  #way: Promise<Way> | undefined
+  #connection: Promise<Connection> | undefined
 
   constructor(settings: Settings, services: SinkServices) {
     this.#settings = settings
@@ -59,59 +70,65 @@ class RabbitmqSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const tooLong = records.findIndex((record) => Buffer.byteLength(routeOf(this.#settings, record)) > ROUTING_KEY_BYTES_MAX)
-    if (tooLong !== -1) return { kind: 'refused', reason: `a routing key has at most ${ROUTING_KEY_BYTES_MAX} bytes` }
-    this.#way ??= openWay(this.#settings)
-    const opening = this.#way
-    let way: Way | undefined
+    const { encoded, refused } = encodeEach(records, (record) => messageOf(this.#settings, record))
+    const inTime = <T>(answer: Promise<T>): Promise<T> => answerWithin(this.#services.clock, this.#settings.timeout, answer)
+    const forget = (): void => {
+      if (this.#connection === opening) this.#connection = undefined
+    }
+    this.#connection ??= openConnection(this.#settings, forget)
+    const opening = this.#connection
+    let connection: Connection | undefined
     try {
-      way = await opening
-      if (records.length > 0) await this.#publish(way, records)
-      const refused = takeReturned(way, records)
-      const [first] = refused
-      if (first === undefined || isOfRecord(this.#settings)) return { kind: 'done', refused }
-      if (this.#settings.exchange !== undefined) return { kind: 'blocked', reason: first.reason }
-      // Somebody has deleted the queue. The next way makes it again.
-      throw new Error(first.reason)
+      connection = await inTime(opening)
+      if (connection.blockedBy !== undefined) return throttled(connection.blockedBy)
+      return await inTime(this.#publish(connection, encoded, refused))
     } catch (error) {
-      // The next batch opens another way. Others may have seen to that already.
-      if (this.#way === opening) this.#way = undefined
-      void way?.model.close().catch(() => undefined)
-      return outcomeOf(way?.closedBy ?? error, way?.blockedBy)
+      // Every new connection would leave another copy of the batch with a blocked server.
+      if (connection?.blockedBy !== undefined) return throttled(connection.blockedBy)
+      forget()
+      void opening.then(({ model }) => model.close()).catch(() => undefined)
+      return outcomeOf(error)
     }
   }
 
   async close(): Promise<void> {
-    await this.#way?.then(({ model }) => model.close()).catch(() => undefined)
+    const closing = this.#connection?.then(({ model }) => model.close())
+    if (closing !== undefined) await answerWithin(this.#services.clock, this.#settings.timeout, closing).catch(() => undefined)
   }
 
-  /** Resolves when the server has all of them. */
-  #publish({ channel }: Way, records: readonly SinkRecord[]): Promise<void> {
-    const { exchange = '', timeout } = this.#settings
-    return new Promise((resolve, reject) => {
-      const timer = this.#services.clock.after(timeout, () => reject(new Error(`not confirmed within ${timeout} ms`)))
-      let waiting = records.length
-      const confirmed = (error: Error | null): void => {
-        waiting--
-        if (error === null && waiting > 0) return
-        timer.cancel()
-        if (error === null) resolve()
-        else reject(error)
-      }
-      for (const record of records)
-        channel.publish(exchange, routeOf(this.#settings, record), record.payload, propertiesOf(record), confirmed)
-    })
+  async #publish({ model, idle }: Connection, messages: readonly Encoded<Message>[], unsent: readonly Refusal[]): Promise<WriteOutcome> {
+    const { exchange = '' } = this.#settings
+    const publisher = idle.pop() ?? (await openPublisher(model))
+    const publish = ({ record, value }: Encoded<Message>): Promise<Error | null> =>
+      new Promise((confirmed) => publisher.channel.publish(exchange, value.routingKey, record.payload, value.properties, confirmed))
+    const errors = await Promise.all(messages.map(publish))
+    if (publisher.closedBy !== undefined) return outcomeOf(publisher.closedBy)
+    const returned = takeReturned(publisher, messages)
+    idle.push(publisher)
+    if (returned[0] !== undefined && !isOfRecord(this.#settings)) {
+      if (exchange !== '') return { kind: 'blocked', reason: returned[0].reason }
+      // The queue was deleted. The next connection declares it again.
+      throw new Error(returned[0].reason)
+    }
+    const refused = [...unsent, ...returned]
+    const failed = errors.findIndex((error) => error !== null)
+    const count = messages[failed]?.index
+    if (count === undefined) return { kind: 'done', refused }
+    // Without `taken`, a batch that exceeds a queue's length limit would refill the queue with its first messages forever.
+    const taken = { count, refused: refused.filter(({ index }) => index < count) }
+    return { kind: 'retry', reason: `the queue is full or unavailable: ${errors[failed]?.message}`, ...(count > 0 && { taken }) }
   }
 }
 
-/** A message that no queue takes comes back before it is confirmed. */
-function takeReturned({ returned }: Way, records: readonly SinkRecord[]): readonly Refusal[] {
+const throttled = (alarm: string): WriteOutcome => ({ kind: 'retry', reason: `the server takes no messages: ${alarm}` })
+
+function takeReturned({ returned }: Publisher, messages: readonly Encoded<Message>[]): readonly Refusal[] {
   const refused: Refusal[] = []
-  for (const [index, { id }] of records.entries()) {
-    const reason = returned.get(id)
+  for (const { index, record } of messages) {
+    const reason = returned.get(record.id)
     if (reason !== undefined) refused.push({ index, reason })
-    returned.delete(id)
   }
+  returned.clear()
   return refused
 }
 
@@ -120,45 +137,44 @@ const isOfRecord = ({ exchange, routing_key }: Settings): boolean => exchange !=
 
 function routeOf({ queue, exchange, routing_key }: Settings, record: SinkRecord): string {
   if (exchange === undefined) return queue
-  if (routing_key !== undefined) return fillTemplate(routing_key, record, textOf)
+  if (routing_key !== undefined) return fillTemplate(routing_key, record, utf8Text)
   return record.topic.replaceAll(/[/.]/g, (sign) => (sign === '/' ? '.' : '/'))
 }
 
-const propertiesOf = ({ id, topic, timeMs, properties }: SinkRecord): Readonly<Record<string, unknown>> => ({
-  messageId: id,
-  persistent: true,
-  mandatory: true,
-  timestamp: Math.floor(timeMs / 1000),
-  headers: { ...Object.fromEntries(properties.userProperties ?? []), topic },
-  ...(properties.contentType !== undefined && { contentType: properties.contentType }),
+const messageOf = (settings: Settings, record: SinkRecord): Message => ({
+  routingKey: shortString('a routing key', routeOf(settings, record)),
+  properties: propertiesOf(record),
 })
 
-async function openWay({ url, queue, exchange, ca, timeout }: Settings): Promise<Way> {
+async function openConnection({ url, queue, exchange, ca, timeout }: Settings, lost: () => void): Promise<Connection> {
   const { connect } = await loadOptional('amqplib', () => import('amqplib'))
   const model = await connect(url, { timeout, ...(ca !== undefined && { ca: [ca] }) })
-  const way = { model, returned: new Map<string, string>(), closedBy: undefined, blockedBy: undefined } as Omit<Way, 'channel'>
-  const closedBy = (error: Error): void => {
-    way.closedBy ??= error
-  }
-  model.on('error', closedBy)
+  const connection: Connection = { model, idle: [], blockedBy: undefined }
+  model.on('error', lost).on('close', lost)
   model.on('blocked', (reason: string) => {
-    way.blockedBy = reason
+    connection.blockedBy = reason
   })
   model.on('unblocked', () => {
-    way.blockedBy = undefined
+    connection.blockedBy = undefined
   })
   try {
     if (exchange === undefined) await provideQueue(model, queue)
-    const channel = await model.createConfirmChannel()
-    channel.on('error', closedBy)
-    channel.on('return', ({ fields, properties }: ReturnedMessage) => {
-      way.returned.set(String(properties.messageId), `no queue takes it: ${fields.replyText}`)
-    })
-    return Object.assign(way, { channel })
+    return connection
   } catch (error) {
     void model.close().catch(() => undefined)
     throw error
   }
+}
+
+async function openPublisher(model: ChannelModel): Promise<Publisher> {
+  const publisher: Publisher = { channel: await model.createConfirmChannel(), returned: new Map(), closedBy: undefined }
+  publisher.channel.on('error', (error: Error) => {
+    publisher.closedBy = error
+  })
+  publisher.channel.on('return', ({ fields, properties }: ReturnedMessage) => {
+    publisher.returned.set(String(properties.messageId), `no queue takes it: ${fields.replyText}`)
+  })
+  return publisher
 }
 
 /** A queue that is there stays as it is, whatever its options are. */
@@ -174,14 +190,16 @@ async function provideQueue(model: ChannelModel, queue: string): Promise<void> {
   }
 }
 
-function outcomeOf(error: unknown, blockedBy: string | undefined): WriteOutcome {
+function outcomeOf(error: unknown): WriteOutcome {
   const { code, message: reason } = error as { readonly code?: unknown; readonly message: string }
-  if (code === TOO_LARGE) return { kind: 'refused', reason }
+  if (/PRECONDITION_FAILED - message size/.test(reason)) return { kind: 'refused', reason }
+  // Topic permissions depend on the routing key.
+  if (/access to topic/.test(reason)) return { kind: 'suspect', reason }
   // All that the client says when the server closes the connection instead of opening the host.
   if (reason.includes('ConnectionOpenOk'))
     return { kind: 'blocked', reason: 'the server does not open the virtual host that the address names' }
   if (OF_SET_UP.includes(code) || /\b(403|530) \(/.test(reason)) return { kind: 'blocked', reason }
-  return blockedBy === undefined ? connectionOutcome(error) : { kind: 'retry', reason: `the server takes no messages: ${blockedBy}` }
+  return typeof code === 'number' && !TRANSIENT.includes(code) ? { kind: 'suspect', reason } : connectionOutcome(error)
 }
 
 export const RABBITMQ_SINK = sinkType({
@@ -191,5 +209,8 @@ export const RABBITMQ_SINK = sinkType({
   secrets: [],
   batch: () => ({ records: 500, waitMs: 50 }),
   open: (settings, services) => new RabbitmqSink(settings, services),
-  preview: (settings, record) => ({ exchange: settings.exchange ?? '', routingKey: routeOf(settings, record), ...propertiesOf(record) }),
+  preview: (settings, record) => {
+    const { routingKey, properties } = messageOf(settings, record)
+    return { exchange: settings.exchange ?? '', routingKey, ...properties }
+  },
 })

@@ -17,7 +17,7 @@ while ARGV[at] do
   local id, count = ARGV[at], tonumber(ARGV[at + 1])
   at = at + 2 + count
   local added = redis.pcall('ZADD', ids, 'NX', now, id)
-  if failed(added) then return {done, added.err} end
+  if failed(added) then return added end
   if added == 1 then
     local answer = redis.pcall(unpack(ARGV, at - count, at - 1))
     if failed(answer) then
@@ -33,10 +33,12 @@ return {done, ''}`
 
 const PASSING = /^(LOADING|BUSY|OOM|READONLY|MASTERDOWN|MISCONF|CLUSTERDOWN|TRYAGAIN|NOREPLICAS)\b|max number of clients/
 const OF_SET_UP =
-  /^(NOAUTH|WRONGPASS|NOPERM|MOVED|CROSSSLOT|NOPROTO|DENIED)\b|unknown (redis )?command|wrong number of arg|syntax error|invalid password|without any password|DB index|access script/i
+  /^(NOAUTH|WRONGPASS|MOVED|CROSSSLOT|NOPROTO|DENIED)\b|unknown (redis )?command|wrong number of arg|invalid password|without any password|DB index|access script/i
+const OF_VALUE = /^WRONGTYPE|not an? (valid )?(integer|float)|out of range|overflow|NaN|invalid (expire time|longitude|stream ID)|equal or smaller/i
 
 /** Of an answer that begins with a code. `isFixed`: the key is the same for all records. */
 export function kindOf(error: string, isFixed: boolean): Exclude<WriteOutcome['kind'], 'done'> {
   if (PASSING.test(error)) return 'retry'
-  return OF_SET_UP.test(error) || (isFixed && error.startsWith('WRONGTYPE')) ? 'blocked' : 'refused'
+  if (OF_SET_UP.test(error) || (isFixed && /^(WRONGTYPE|NOPERM)/.test(error))) return 'blocked'
+  return OF_VALUE.test(error) ? 'refused' : 'suspect'
 }

@@ -2,11 +2,14 @@
 // Hands messages to Redis or Valkey: as entries of a stream, or to any command. The server notes the ids of the last ones, and runs nothing twice.
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
+import type { Clock } from '#base/port/clock'
 import { payloadOf } from '#contract/record/payload'
-import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
+import { encodeEach } from '../record-error.ts'
+import { AUTHORITY, answerWithin, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE, type Template, textOf, valueAt } from '../template.ts'
+import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { fillTemplate, TEMPLATE } from '../template.ts'
+import { fillBytes, requiredText } from '../template-bytes.ts'
 import { kindOf, SCRIPT } from './once-script.ts'
 
 const SCHEMA = z.strictObject({
@@ -54,13 +57,16 @@ class RedisSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    this.#client ??= connect(this.#settings)
+    const forget = (): void => {
+      if (this.#client === opening) this.#client = undefined
+    }
+    this.#client ??= connect(this.#settings, this.#services.clock, forget)
     const opening = this.#client
     try {
       return await this.#run(await opening, records)
     } catch (error) {
-      // The next batch gets another connection. Others may have seen to that already.
-      if (this.#client === opening) this.#client = undefined
+      // Also after READONLY: following a failover, only a new connection reaches the new primary.
+      forget()
       void opening.then((client) => client.destroy()).catch(() => undefined)
       const { message } = error as Error
       if (!/^[A-Z]+ /.test(message)) return connectionOutcome(error)
@@ -74,19 +80,17 @@ class RedisSink implements Sink {
   }
 
   async #run(client: Client, records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const commands = records.map((record) => commandOf(this.#settings, record))
+    const { encoded, refused } = encodeEach(records, (record) => commandOf(this.#settings, record))
     const isFixed = (this.#settings.command?.[1] ?? this.#settings.stream).places.length === 0
-    const refused: Refusal[] = []
-    for (let at = 0; at < records.length; ) {
-      const words = commands
-        .slice(at)
-        .flatMap((command, index) => [(records[at + index] as SinkRecord).id, String(command.length), ...command])
+    for (let rest = encoded; rest.length > 0; ) {
+      const words = rest.flatMap(({ record, value: command }) => [record.id, String(command.length), ...command])
       const [done, reason] = await this.#ask(client, words)
-      at += done
-      if (reason === '') break
+      const failed = rest[done]
+      if (failed === undefined) break
       const kind = kindOf(reason, isFixed)
       if (kind !== 'refused') return { kind, reason }
-      refused.push({ index: at++, reason })
+      refused.push({ index: failed.index, reason })
+      rest = rest.slice(done + 1)
     }
     return { kind: 'done', refused }
   }
@@ -102,39 +106,29 @@ class RedisSink implements Sink {
       String(IDS_KEPT),
       ...words,
     ])
-    return new Promise((resolve, reject) => {
-      const timer = this.#services.clock.after(timeout, () => reject(new Error(`no answer within ${timeout} ms`)))
-      answer.finally(() => timer.cancel()).then(resolve, reject)
-    })
+    return answerWithin(this.#services.clock, timeout, answer)
   }
 }
 
 function commandOf({ stream, max_length, command }: Settings, record: SinkRecord): readonly Word[] {
-  if (command !== undefined) return command.map((word) => wordOf(word, record))
+  if (command !== undefined) return command.map((word) => fillBytes(word, record))
   const trim = max_length === undefined ? [] : ['MAXLEN', '~', String(max_length)]
   const { id, topic, timeMs } = record
   const fields = ['id', id, 'topic', topic, 'time', String(timeMs), 'payload', payloadOf(record)]
-  return ['XADD', fillTemplate(stream, record, textOf), ...trim, '*', ...fields]
+  return ['XADD', fillTemplate(stream, record, requiredText), ...trim, '*', ...fields]
 }
 
-/** A payload that stands alone keeps its bytes. */
-function wordOf(template: Template, record: SinkRecord): Word {
-  const [place] = template.places
-  const value = place !== undefined && template.texts.join('') === '' && template.places.length === 1 ? valueAt(place, record) : undefined
-  return Buffer.isBuffer(value) ? value : fillTemplate(template, record, textOf)
-}
-
-async function connect({ url, ca, timeout }: Settings) {
+async function connect({ url, ca, timeout }: Settings, clock: Clock, lost: () => void) {
   const { createClient } = await loadOptional('redis', () => import('redis'))
   const socket = { connectTimeout: timeout, reconnectStrategy: false as const }
   const trust = ca === undefined ? {} : { tls: true as const, ca }
   const client = createClient({ url, disableOfflineQueue: true, socket: { ...socket, ...trust } })
-  // Those who wait for an answer are told.
-  client.on('error', () => undefined)
+  client.on('error', () => client.isReady || lost())
   try {
-    await client.connect()
+    // `connectTimeout` does not cover the login.
+await answerWithin(clock, timeout, client.connect())
   } catch (error) {
-    client.destroy()
+    if (client.isOpen) client.destroy()
     throw error
   }
   return client

@@ -55,6 +55,7 @@ export class Subscription implements SocketHandler, Receiver {
   #isPaused = false
   #timer: Timer | undefined
   #heardMs = 0
+  #keepAliveSeconds = KEEP_ALIVE_SECONDS
   #end: SourceEnd | undefined
   #resolve: (end: SourceEnd) => void = () => undefined
 
@@ -207,6 +208,8 @@ export class Subscription implements SocketHandler, Receiver {
 
   #connected({ reasonCode, returnCode, sessionPresent, properties }: IConnackPacket): void {
     const code = reasonCode ?? returnCode ?? 0
+    // A Server Keep Alive replaces the client's own [MQTT-3.2.2-21]. Pinging more often is allowed.
+    this.#keepAliveSeconds = Math.min(properties?.serverKeepAlive || KEEP_ALIVE_SECONDS, KEEP_ALIVE_SECONDS)
     if (VERSION_REFUSED.includes(code)) {
       this.isVersionRefused = true
       const next = this.#version === 5 ? 'set version to "3.1.1"' : 'it is tried without the mark of a bridge'
@@ -300,7 +303,7 @@ export class Subscription implements SocketHandler, Receiver {
 
   #keepAlive(): void {
     this.#timer?.cancel()
-    this.#timer = this.#services.clock.after((KEEP_ALIVE_SECONDS * 1000) / 2, () => {
+    this.#timer = this.#services.clock.after((this.#keepAliveSeconds * 1000) / 2, () => {
       const silentMs = this.#services.clock.monotonic() - this.#heardMs
       if (!this.#isPaused && silentMs > KEEP_ALIVE_SECONDS * 1500) this.#finish('retry', 'the other broker does not answer')
       else {
