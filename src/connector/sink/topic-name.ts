@@ -11,8 +11,7 @@ const LEVELS_MAX = 256
 /** Throws a RecordError when the record makes no topic. */
 export function topicFor(template: Template, record: SinkRecord): string {
   const topic = fillTemplate(template, record, levelText)
-  if (!isValidTopic(topic, LEVELS_MAX) || topic.startsWith('$'))
-    throw new RecordError(`'${topic}' is no topic to publish to`)
+  if (!isValidTopic(topic, LEVELS_MAX) || topic.startsWith('$')) throw new RecordError(`'${topic}' is no topic to publish to`)
   return topic
 }
 

@@ -9,11 +9,12 @@ import { freePort, temporaryDirectory } from '../server-process.ts'
 import { find, launch, type UserServer } from '../sources/user-servers.ts'
 
 /** Its user is guest, with that password. */
-export async function startRabbitmq(context: TestContext): Promise<UserServer | undefined> {
+export async function startRabbitmq(context: TestContext, settings: readonly string[] = []): Promise<UserServer | undefined> {
   const program = find(context, 'rabbitmq-server', '/usr/lib/rabbitmq/bin/rabbitmq-server')
   if (program === undefined) return undefined
   const directory = temporaryDirectory(context)
   const [port, names, distribution] = [await freePort(), await freePort(), await freePort()]
+  writeFileSync(`${directory}/rabbitmq.conf`, [...settings, ''].join('\n'))
   const loopback = { ERL_EPMD_PORT: String(names), ERL_EPMD_ADDRESS: '127.0.0.1' }
   // Erlang would start one that outlives the test.
   await launch(context, directory, names, ['epmd', '-port', String(names), '-address', '127.0.0.1'])
@@ -29,7 +30,7 @@ export async function startRabbitmq(context: TestContext): Promise<UserServer | 
     RABBITMQ_DIST_PORT: String(distribution),
     RABBITMQ_MNESIA_BASE: directory,
     RABBITMQ_LOG_BASE: directory,
-    RABBITMQ_CONFIG_FILE: `${directory}/none`,
+    RABBITMQ_CONFIG_FILE: `${directory}/rabbitmq.conf`,
     RABBITMQ_ENABLED_PLUGINS_FILE: `${directory}/plugins`,
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+S 1:1 -kernel inet_dist_use_interface {127,0,0,1}',
   }

@@ -44,7 +44,10 @@ test('RabbitMQ confirms messages, and its answers say what has to change', async
     const fixed = await openSink(at, RABBITMQ_SINK, { url, exchange, routing_key: 'nowhere' })
     assert.equal((await fixed.write([recordAt(1)])).kind, 'blocked')
     const long = recordAt(1, '', { topic: 'x'.repeat(300) })
-    assert.equal((await (await openSink(at, RABBITMQ_SINK, { url, exchange })).write([long])).kind, 'refused')
+    assert.deepEqual(await (await openSink(at, RABBITMQ_SINK, { url, exchange })).write([long]), {
+      kind: 'done',
+      refused: [{ index: 0, reason: 'a routing key has at most 255 bytes in AMQP', isUnsent: true }],
+    })
   })
 
   await part('logins, hosts and exchanges are of the set-up', async (at) => {

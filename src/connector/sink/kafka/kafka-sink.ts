@@ -66,7 +66,9 @@ class KafkaSink implements Sink {
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const passage = passageOf(this.#settings, this.#services.cluster)
-    const { encoded, refused } = encodeEach(records, (record) => mayLeave(record.properties, passage) ? kafkaRecordOf(this.#settings, record, passage) : undefined)
+    const { encoded, refused } = encodeEach(records, (record) =>
+      mayLeave(record.properties, passage) ? kafkaRecordOf(this.#settings, record, passage) : undefined,
+    )
     const leaving = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
     for (const request of requestsOf(leaving)) {
       const outcome = await this.#send(request)
@@ -102,7 +104,10 @@ class KafkaSink implements Sink {
         this.#producer = undefined
         void disconnect(producer)
       }
-      return this.#classify(error, topicMessages.map(({ topic }) => topic))
+      return this.#classify(
+        error,
+        topicMessages.map(({ topic }) => topic),
+      )
     }
   }
 

@@ -82,8 +82,8 @@ class MongodbSink implements Sink {
         // A server on its own takes "majority" too, but answers then before it has them in the journal.
         writeConcern: { w: isAlone ? 1 : 'majority', j: true, wtimeout: timeout },
         // The server gives up before the socket times out, so a retry does not overlap this attempt.
-maxTimeMS: timeout,
-documents: sent.map(({ value }) => value),
+        maxTimeMS: timeout,
+        documents: sent.map(({ value }) => value),
       })
       return classify(answer as Answer, sent, refused)
     } catch (error) {
@@ -124,7 +124,11 @@ interface Answer {
   readonly writeConcernError?: { readonly errmsg: string }
 }
 
-function classify({ writeErrors = [], writeConcernError }: Answer, sent: readonly Encoded<Document>[], unsent: readonly Refusal[]): WriteOutcome {
+function classify(
+  { writeErrors = [], writeConcernError }: Answer,
+  sent: readonly Encoded<Document>[],
+  unsent: readonly Refusal[],
+): WriteOutcome {
   // The primary has them, and may lose them with its life.
   if (writeConcernError !== undefined) return { kind: 'retry', reason: writeConcernError.errmsg }
   const refused = [...unsent]
@@ -132,7 +136,8 @@ function classify({ writeErrors = [], writeConcernError }: Answer, sent: readonl
     if (TRANSIENT.includes(code)) return { kind: 'retry', reason }
     if (OF_SET_UP.includes(code)) return { kind: 'blocked', reason }
     if (!OF_DOCUMENT.includes(code)) return { kind: 'suspect', reason }
-    const isThere = code === DUPLICATE_KEY && (keyPattern === undefined ? /index: _id_\b/.test(reason) : Object.keys(keyPattern).join() === '_id')
+    const isThere =
+      code === DUPLICATE_KEY && (keyPattern === undefined ? /index: _id_\b/.test(reason) : Object.keys(keyPattern).join() === '_id')
     if (!isThere) refused.push({ index: (sent[index] as Encoded<Document>).index, reason })
   }
   return { kind: 'done', refused }

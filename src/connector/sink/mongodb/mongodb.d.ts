@@ -3,7 +3,7 @@
 declare module 'mongodb' {
   type Document = Readonly<Record<string, unknown>>
   export interface Db {
-    command(document: Document): Promise<Document>
+    command(document: Document, options?: Document): Promise<Document>
   }
   export class MongoClient {
     constructor(url: string, options: Document)

@@ -94,7 +94,9 @@ class MqttSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const { encoded, refused: unsent } = encodeEach(records, (record) => mayLeave(record.properties, this.#passage) ? messageOf(this.#settings, record, this.#passage) : undefined)
+    const { encoded, refused: unsent } = encodeEach(records, (record) =>
+      mayLeave(record.properties, this.#passage) ? messageOf(this.#settings, record, this.#passage) : undefined,
+    )
     const refused: Refused = new Map(unsent.map((refusal) => [refusal.index, refusal]))
     const messages = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
     const { count, trouble } = await this.#publishAll(messages, refused)
@@ -185,7 +187,9 @@ class MqttSink implements Sink {
   #whileConnected(client: MqttClient, published: Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const fail = (): void => reject(new Error('the connection was closed'))
-      const timer = this.#services.clock.after(this.#settings.timeout, () => reject(Object.assign(new Error('no acknowledgement in time'), { code: 'ETIMEDOUT' })))
+      const timer = this.#services.clock.after(this.#settings.timeout, () =>
+        reject(Object.assign(new Error('no acknowledgement in time'), { code: 'ETIMEDOUT' })),
+      )
       client.once('close', fail)
       const say = ({ reasonCode }: { readonly reasonCode?: number }): void =>
         reject(Object.assign(new Error(`the other broker has ended the connection with the code ${reasonCode}`), { code: reasonCode }))
@@ -230,8 +234,7 @@ class MqttSink implements Sink {
 }
 
 /** Of the first `count` records. */
-const refusalsOf = (refused: Refused, count: number): Refusal[] =>
-  [...refused.values()].filter(({ index }) => index < count)
+const refusalsOf = (refused: Refused, count: number): Refusal[] => [...refused.values()].filter(({ index }) => index < count)
 
 /** Throws a RecordError when a template cannot be filled. */
 function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord, passage: Passage): Omit<Message, 'index'> {

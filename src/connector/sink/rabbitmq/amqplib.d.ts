@@ -21,7 +21,10 @@ declare module 'amqplib' {
     deleteQueue(queue: string): Promise<unknown>
     assertQueue(queue: string, options: { readonly durable: boolean; readonly arguments?: object }): Promise<unknown>
     bindQueue(queue: string, exchange: string, routingKey: string): Promise<unknown>
-    get(queue: string, options: { readonly noAck: boolean }): Promise<false | { readonly content: Buffer; readonly properties: { readonly headers: object } }>
+    get(
+      queue: string,
+      options: { readonly noAck: boolean },
+    ): Promise<false | { readonly content: Buffer; readonly properties: { readonly headers: object } }>
   }
   export interface ChannelModel extends Emitter {
     createConfirmChannel(): Promise<ConfirmChannel>

@@ -34,7 +34,8 @@ return {done, ''}`
 const PASSING = /^(LOADING|BUSY|OOM|READONLY|MASTERDOWN|MISCONF|CLUSTERDOWN|TRYAGAIN|NOREPLICAS)\b|max number of clients/
 const OF_SET_UP =
   /^(NOAUTH|WRONGPASS|MOVED|CROSSSLOT|NOPROTO|DENIED)\b|unknown (redis )?command|wrong number of arg|invalid password|without any password|DB index|access script/i
-const OF_VALUE = /^WRONGTYPE|not an? (valid )?(integer|float)|out of range|overflow|NaN|invalid (expire time|longitude|stream ID)|equal or smaller/i
+const OF_VALUE =
+  /^WRONGTYPE|not an? (valid )?(integer|float)|out of range|overflow|NaN|invalid (expire time|longitude|stream ID)|equal or smaller/i
 
 /** Of an answer that begins with a code. `isFixed`: the key is the same for all records. */
 export function kindOf(error: string, isFixed: boolean): Exclude<WriteOutcome['kind'], 'done'> {

@@ -126,7 +126,7 @@ async function connect({ url, ca, timeout }: Settings, clock: Clock, lost: () =>
   client.on('error', () => client.isReady || lost())
   try {
     // `connectTimeout` does not cover the login.
-await answerWithin(clock, timeout, client.connect())
+    await answerWithin(clock, timeout, client.connect())
   } catch (error) {
     if (client.isOpen) client.destroy()
     throw error

@@ -2,7 +2,7 @@
 // Consumes topics of a Kafka cluster and publishes here. With a target of type 'kafka' it makes a bridge in both directions.
 import { CLUSTER_SECRETS, passageOf } from '../../sink/kafka/kafka-client.ts'
 import { markEntering } from '../../sink/passage.ts'
-import { fillTemplate, textOf } from '../../sink/template.ts'
+import { payloadFor } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { type Source, sourceType } from '../source.ts'
 import { Membership } from './membership.ts'
@@ -25,10 +25,7 @@ export const KAFKA_SOURCE = sourceType({
   },
   publishedAs: (settings, message, cluster) => ({
     topic: topicFor(settings.topic, message),
-    payload:
-      settings.payload === undefined || message.payload.length === 0
-        ? message.payload
-        : Buffer.from(fillTemplate(settings.payload, message, textOf)),
+    payload: message.payload.length === 0 ? message.payload : payloadFor(settings.payload, message),
     qos: 1,
     retain: settings.retain,
     properties: { ...message.properties, userProperties: markEntering(message.properties, passageOf(settings, cluster)) },

@@ -2,7 +2,7 @@
 // Subscribes at another MQTT broker and publishes here. With a target of type 'mqtt' it makes a bridge in both directions.
 import type { MessageProperties } from '#contract/client/message-client'
 import { markEntering } from '../../sink/passage.ts'
-import { fillTemplate, textOf } from '../../sink/template.ts'
+import { payloadFor } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { type OpenInlet, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
 import { MQTT_SETTINGS, type Settings } from './settings.ts'
@@ -46,7 +46,7 @@ export const MQTT_SOURCE = sourceType({
   open: (settings, filters, services) => new MqttSource(settings, filters, services),
   publishedAs: ({ topic, payload, retain, url, hops_max: hopsMax }, message, cluster) => ({
     topic: topicFor(topic, message),
-    payload: payload === undefined ? message.payload : Buffer.from(fillTemplate(payload, message, textOf)),
+    payload: payloadFor(payload, message),
     qos: message.qos as 0 | 1 | 2,
     retain: retain && message.retain,
     properties: passedOn(message.properties, markEntering(message.properties, { cluster, url, hopsMax })),
