@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // A record as a BSON document in which every number keeps its value.
 import type { BSON } from 'mongodb'
+import { toDouble } from '#base/value/number'
 import { type ExactNumber, isExactNumber, isValueObject } from '#base/value/value'
 import { epochNanoseconds } from '../device-time.ts'
 import { RecordError } from '../record-error.ts'
 import { recordJson } from '../record-json.ts'
-import { fitsFloat, integerIn, utf8Text } from '../scalar.ts'
+import { integerIn, utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
 
 type Bson = typeof BSON
@@ -54,7 +55,7 @@ function numberOf(bson: Bson, number: bigint | ExactNumber): unknown {
     // The driver writes a bigint as a Long.
     const long = integerIn(number, 64, true)
     if (long !== undefined) return long
-  } else if (fitsFloat(number, 64)) return new bson.Double(Number(text))
+  } else if (toDouble(number) !== undefined) return new bson.Double(Number(text))
   try {
     return bson.Decimal128.fromString(text)
   } catch {

@@ -18,6 +18,8 @@ test('the MQTT sink keeps the contract', { skip: withoutMosquitto }, async (cont
   const tlsPort = await freePort()
   writeFileSync(`${directory}/acl`, 'topic deny +/denied\ntopic readwrite #\n')
   const broker = await Mosquitto.start(directory, [
+    // With an unlimited queue, Mosquitto 2.0.11 disconnects after a denied message.
+    'max_queued_messages 1000',
     `acl_file ${directory}/acl`,
     `listener ${tlsPort} 127.0.0.1`,
     `certfile ${cert}`,

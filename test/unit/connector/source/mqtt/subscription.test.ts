@@ -63,7 +63,7 @@ async function connected({ settings = {}, sequences = [], filtersBefore = ['plan
     for (const packet of packets) handler?.received(generate(packet as Packet, options))
     await turn()
   }
-  return { subscription, end, said, hear, calls, address: address as SocketAddress }
+  return { subscription, clock, end, said, hear, calls, address: address as SocketAddress }
 }
 
 function wordsOf(packet: Packet): string {
@@ -165,4 +165,12 @@ it('is blocked when the other broker refuses the filter', async () => {
   const { end, hear } = await connected()
   await hear(CONNACK, { cmd: 'suback', messageId: 1, granted: [0x87] })
   assert.deepEqual(await end, { kind: 'blocked', reason: 'the other broker refuses the subscription to plant/#' })
+})
+
+it('pings within the Server Keep Alive', async () => {
+  const { said, hear, clock } = await connected()
+  await hear({ ...CONNACK, properties: { serverKeepAlive: 10 } }, { cmd: 'suback', messageId: 1, granted: [2] })
+  said()
+  clock.pass(9000)
+  assert.deepEqual(said(), ['pingreq'])
 })
