@@ -29,10 +29,3 @@ export function isValueObject(value: unknown): value is ValueObject {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === Object.prototype || prototype === null
 }
-
-/** The value as JSON.parse reads it, for consumers that know only doubles. */
-export function withDoubles(value: unknown): unknown {
-  if (isExactNumber(value)) return Number(value.text)
-  if (Array.isArray(value)) return value.map(withDoubles)
-  return isValueObject(value) ? Object.fromEntries(Object.entries(value).map(([key, member]) => [key, withDoubles(member)])) : value
-}
