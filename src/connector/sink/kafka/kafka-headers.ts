@@ -26,16 +26,6 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, fu
   return [...further.filter(([name]) => !OWN_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
 }
 
-/** As kafkajs and MQTT.js take them. Values of one name keep their order. */
-export function byName<T>(headers: readonly (readonly [string, T])[]): Record<string, T[]> {
-  const values = Object.create(null) as Record<string, T[]>
-  for (const [name, value] of headers) {
-    values[name] ??= []
-    values[name].push(value)
-  }
-  return values
-}
-
 /** What MQTT can't carry is left out. `place`: user properties that follow the headers. */
 export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly (readonly [string, string])[]): MessageProperties {
   const userProperties: (readonly [string, string])[] = []

@@ -3,6 +3,7 @@
 import type { Message, Producer } from 'kafkajs'
 import { z } from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import { byName } from '../headers.ts'
 import { markLeaving, mayLeave, type Passage } from '../passage.ts'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
@@ -10,7 +11,7 @@ import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutc
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
 import { CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, openClient, passageOf, troubleOf } from './kafka-client.ts'
-import { byName, type Header, headersOf } from './kafka-headers.ts'
+import { type Header, headersOf } from './kafka-headers.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
 const SCHEMA = z.strictObject({
