@@ -11,7 +11,7 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
 
       - alert: RobustmqAlarm
-        expr: robustmq_alarm == 1
+        expr: robustmq_alarm{alarm!~"connector.*|archive.*"} == 1
         for: 1m
         labels:
           severity: critical
@@ -28,13 +28,40 @@ groups:
           description: "`robustmq ctl logs` shows where, /health/ready says more."
 
       - alert: RobustmqArchiveFails
-        expr: increase(robustmq_archive_failures_total[3m]) > 0 or robustmq_archive_damaged_packs > 0
+        expr: robustmq_alarm{alarm="archive"} == 1
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot use an archive"
           description: "Messages stay on the local disk meanwhile. `robustmq ctl archive list` says why."
+
+      - alert: RobustmqArchiveLags
+        expr: robustmq_alarm{alarm="archive_lag"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "an archive lags at {{ $labels.instance }}"
+          description: "`robustmq ctl archive list` shows the backlog."
+
+      - alert: RobustmqConnectorFails
+        expr: robustmq_alarm{alarm="connector"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a connector fails at {{ $labels.instance }}"
+          description: "`robustmq ctl alarms` names it."
+
+      - alert: RobustmqConnectorLags
+        expr: robustmq_alarm{alarm="connector_lag"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a connector lags at {{ $labels.instance }}"
+          description: "`robustmq ctl connectors list` shows the backlog."
 
       - alert: RobustmqMessagesMissed
         expr: sum by (instance, reason) (rate(robustmq_messages_dropped_total[5m])) > 0

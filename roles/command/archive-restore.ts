@@ -23,11 +23,13 @@ import { SILENT } from '../wiring/silent-logger.ts'
 import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
 import { directoryOfLog } from './log-directory.ts'
 import { requireFirst, withNumbersOf } from './restore.ts'
+import { RestoredIds } from './restored-ids.ts'
 
 /** What one snapshot has, as the layers read it. */
 class Survey {
   readonly meta: RestoredMeta
   readonly logs = new KnownLogs()
+  readonly ids = new RestoredIds()
   readonly #archives: readonly Archive[]
 
   constructor(node: number, archives: readonly Archive[]) {
@@ -38,6 +40,7 @@ class Survey {
   take(pair: KvPair): void {
     this.meta.take(pair)
     this.logs.take(pair)
+    this.ids.take(pair)
   }
 
   continues(owner: string): Promise<boolean> {
@@ -131,5 +134,6 @@ async function* pagesOf({ config, cluster, logs }: Plan): AsyncGenerator<readonl
   if (cluster.newest !== undefined)
     for await (const page of snapshotPairs(cluster.newest)) yield page.flatMap((pair) => meta.take(pair) ?? [])
   yield meta.rest()
+  if (cluster.newest !== undefined) yield cluster.newest.survey.ids.pairs(new Map(logs.map(({ log, end }) => [log, end])))
   for (const log of logs) yield* log.pages()
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq restore`: gives an empty data directory what a backup holds. Resolves with what is to be said.
 
-import { type BackupHead, contentsOf, restoreBackup } from '#backup'
+import { type BackupHead, beginGroups, contentsOf, restoreBackup } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { disagreement, sharedNumbersOf, withSharedNumbers } from '#base/config/shared-numbers'
@@ -15,8 +15,9 @@ import { CryptoRandom, NodeClock, NodeDisk, readChunks, sizeOfFile } from '#runt
 import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
 import { openStore } from '../ports.ts'
-import { reconcile } from './recover/reconcile.ts'
+import { reconcile, replayMeta } from './recover/reconcile.ts'
 import { type SurvivorReport, survivorText } from './recover/report.ts'
+import { RestoredIds } from './restored-ids.ts'
 
 export async function checkBackup(file: string): Promise<string> {
   return shown(await contentsOf(readChunks(file)))
@@ -47,20 +48,32 @@ export async function restoreInto(
   /** Set for a backup that was taken without a quorum. */
   let survivor: BackupHead | undefined
   let report: SurvivorReport | undefined
+  let { config } = loaded
+  const ids = new RestoredIds()
   const target = {
     nodeId: loaded.config.nodeId,
     accept: async (head: BackupHead) => {
       if (head.isAsItIs) survivor = head
-      await openIdentity(disk, new CryptoRandom(), withNumbersOf(head, loaded), { dataPath, dataDirectories: [] })
+      config = withNumbersOf(head, loaded)
+      await openIdentity(disk, new CryptoRandom(), config, { dataPath, dataDirectories: [] })
       await markRestored(disk, new CryptoRandom())
     },
     // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
-    keeps: ({ key }: KvPair) => survivor !== undefined || (!isOfOneCluster(key) && !isHoldingKey(key)),
+    keeps: (pair: KvPair) => {
+      ids.take(pair)
+      return survivor !== undefined || (!isOfOneCluster(pair.key) && !isHoldingKey(pair.key))
+    },
     openKv,
     finish: async () => {
-      if (survivor === undefined) return
-      const kv = await openKv()
-      report = await reconcile({ disk, clock, kv }, withNumbersOf(survivor, loaded), survivor.nodeId).finally(() => kv.close())
+      const ports = { disk, clock, kv: await openKv() }
+      try {
+        if (survivor === undefined) await beginGroups(ports, config.nodeId, await replayMeta(ports, config))
+        else report = await reconcile(ports, config, survivor.nodeId)
+        const ends = report?.logs.map(({ log, end }) => [log, Math.min(end, ids.appliedEnds.get(log) ?? 0)] as const)
+        await ports.kv.write(ids.pairs(new Map(ends ?? ids.appliedEnds)), { sync: true })
+      } finally {
+        await ports.kv.close()
+      }
     },
   }
   const contents = await restoreBackup({ disk, clock }, target, chunks)

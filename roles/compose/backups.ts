@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a lost cluster can be made from again: backups, and snapshots in archives. With them, what operators see of the archives.
-import { type ArchivesOfNode, archiveRoutes, Snapshots } from '#backup'
+import { type ArchivesOfNode, archiveRoutes, reportArchiveAlarms, Snapshots } from '#backup'
+import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { KvPair } from '#base/port/kv'
@@ -56,8 +57,13 @@ export function composeBackups(
   const start = async (): Promise<void> => {
     isStarted = true
   }
+  const reportAlarms = (alarms: Alarms): void => {
+    if (!isStarted) return
+    const failures = [...archiving.warnings(), ...snapshots.warnings()]
+    reportArchiveAlarms(alarms, archives, { failures, backlogs: archiving.report() }, ports.clock.realtime())
+  }
   return {
-    components: [snapshots, { name: 'backups', start, stop: async () => {} }],
+    components: [snapshots, { name: 'backups', start, reportAlarms, stop: async () => {} }],
     routes: [...backupsOf(ports, config, host, engine, () => isStarted), ...archiveRoutes(nodes, own)],
   }
 }

@@ -121,18 +121,18 @@ export function composeMember(
     engine === undefined
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, { side, replicas, roster })
-  const logs = (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()]
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, STANDING_MS).status()
-  const all = { meta: groups, stripes, logs, statusOf }
+  const all = { meta: groups, stripes, logs: (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()], statusOf }
   const placed = { ...all, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
   const placement: Placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
   serveMembership(server, config, view, service, placed, placement)
   // It goes on while the host waits for others.
   const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, standing })
   const shown = viewOf(view, host, messaging.connections)
-  const health = composeHealth(ports, config, alarms, nodes, { ...shown, engineShortage: placement.engineShortage }, host, cluster.relays)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
+  const watched = { ...shown, engineShortage: placement.engineShortage, components: [...messaging.components, ...backups.components] }
+  const health = composeHealth(ports, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)

@@ -79,8 +79,9 @@ export function composeNode(
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms)
   const shown = viewOf(view, host, messaging.connections)
-  const health = composeHealth(ports, config, alarms, nodes, shown, host)
   const backups = composeBackups(ports, config, host, engine, archives, nodes)
+  const watched = { ...shown, components: [...messaging.components, ...backups.components] }
+  const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]
   const { server, access } = composeAdmin(ports, config, shown, nodes, meta.tables, routes, messaging)
   return [spare, archives, ...server, host, meta, ...access, ...messaging.components, ...backups.components, ...health.components]

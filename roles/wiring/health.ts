@@ -17,6 +17,8 @@ export interface HealthParts {
 }
 
 interface WatchedNode extends Pick<AdminView, 'descriptors' | 'connections'> {
+  /** Those that may have alarms of their own. */
+  readonly components: readonly Component[]
   /** Absent on a single node. */
   readonly engineShortage?: () => string | undefined
 }
@@ -26,7 +28,7 @@ export function composeHealth(
   config: Config,
   alarms: Alarms,
   nodes: EveryNode,
-  { descriptors, connections, engineShortage }: WatchedNode,
+  { descriptors, connections, components, engineShortage }: WatchedNode,
   host: RaftHost,
   relays: () => ReadonlyMap<number, number> = () => new Map(),
 ): HealthParts {
@@ -39,6 +41,9 @@ export function composeHealth(
     lookAtReplicas(alarms, groups, engineShortage),
     lookAtLinks(alarms, relays),
     lookAtClocks(alarms, nodes, clock),
+    () => {
+      for (const component of components) component.reportAlarms?.(alarms)
+    },
   ])
   return { components: [new AlarmWebhook(ports, config, alarms), watch], routes: [alarmRoute(nodes, alarms)] }
 }

@@ -3,6 +3,7 @@
 
 export { type ArchivesOfNode, archiveRoutes } from './admin/archives-admin.ts'
 export { backupRoutes } from './admin/backup-admin.ts'
+export { reportArchiveAlarms } from './archive-alarms.ts'
 export { type BackupHead, contentsOf } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
 export type { Census } from './census.ts'

@@ -23,6 +23,10 @@ export const ALARM_KINDS = Object.freeze({
   divergence: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   link: { severity: 'warning', raiseMs: 10_000, clearMs: 3_000 },
   clock: { severity: 'warning', raiseMs: 0, clearMs: 0 },
+  connector: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
+  connector_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
+  archive: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
+  archive_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
 } as const satisfies Readonly<Record<string, AlarmKind>>)
 
 export type AlarmName = keyof typeof ALARM_KINDS
@@ -45,6 +49,15 @@ export type AlarmFollower = (alarm: Alarm) => void
 
 /** Alarms that are over and remembered. */
 const CLEARED_MAX = 100
+
+const PROBLEMS_SHOWN = 5
+
+/** One alarm message for several problems; undefined for none. */
+export function summarize(problems: readonly string[]): string | undefined {
+  if (problems.length === 0) return undefined
+  const more = problems.length > PROBLEMS_SHOWN ? `; and ${problems.length - PROBLEMS_SHOWN} more` : ''
+  return problems.slice(0, PROBLEMS_SHOWN).join('; ') + more
+}
 
 export class Alarms {
   readonly #clock: Clock

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A part of a node with a life: started in order, stopped in reverse.
+import type { Alarms } from './alarms.ts'
 import type { Config } from './config/schema.ts'
 
 export interface Component {
@@ -19,6 +20,8 @@ export interface Component {
   unready?(): string | undefined
   /** What somebody should look at although it can serve. */
   warnings?(): readonly string[]
+  /** Raises and clears the component's alarms. Called once a second, possibly before `start`. */
+  reportAlarms?(alarms: Alarms): void
   /** Where it listens, once started, for the line that says the node is ready: 'mqtt 127.0.0.1:1883'. */
   addresses?(): readonly string[]
 }

@@ -16,7 +16,7 @@ export type { DamagedRange, FileScrub, ScrubbedPlaces } from './log/care/scrubbe
 export type { SegmentPressure, SegmentStore } from './log/care/segment-retention.ts'
 export { MemoryProposer } from './log/memory-proposer.ts'
 export type { EntryReader } from './log/store/entry-batches.ts'
-export { isHoldingKey, isRecordKey } from './log/store/key-layout.ts'
+export { isHoldingKey, isRecordKey, storedEndOf } from './log/store/key-layout.ts'
 export { LogCensus } from './log/store/log-census.ts'
 export { engineRoutes } from './service/admin-routes.ts'
 export { NodeScrubber } from './service/care/node-scrubber.ts'

@@ -98,3 +98,22 @@ export class RestoredMeta {
     return { key, value: encodeCatalogueLog({ ...log, ...(replication && { replication }) }) }
   }
 }
+
+/** An item of the cluster's key-value store that a restore reads or replaces. */
+export class RestoredItem {
+  /** In the old cluster. */
+  value: Buffer | undefined
+  readonly #key: Buffer
+
+  constructor(group: number, name: Buffer) {
+    this.#key = new GroupKeys(group).kvPair(name)
+  }
+
+  take({ key, value }: KvPair): void {
+    if (key.equals(this.#key)) this.value = Buffer.from(decodePair(value).value)
+  }
+
+  pairWith(value: Buffer): KvPair {
+    return { key: this.#key, value: encodePair({ createRevision: 1, modRevision: 1, version: 1, value }) }
+  }
+}

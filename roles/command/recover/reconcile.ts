@@ -69,7 +69,7 @@ export async function reconcile(ports: ReconcilePorts, config: Config, survivor:
 }
 
 /** Applies all entries of the metadata and drops its Raft logs, so that nodes that join later get the rewritten state as a snapshot. */
-function replayMeta(ports: ReconcilePorts, { meta }: Config): Promise<RestoredGroup[]> {
+export function replayMeta(ports: ReconcilePorts, { meta }: Config): Promise<RestoredGroup[]> {
   const kinds = [
     ['metadata', 1],
     ['offset', meta.offsetGroups],

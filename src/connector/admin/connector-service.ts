@@ -42,6 +42,8 @@ interface NodeConnectors {
 }
 
 type ConnectorQuestions = {
+  /** Retries now. Nodes of earlier releases do not answer. */
+  readonly wake: (name: string) => Promise<void>
   readonly state: () => Promise<NodeConnectors>
   /** Undefined when the connector does not run there. */
   readonly replay: (name: string, id: string | undefined) => Promise<number | undefined>
@@ -61,6 +63,7 @@ export class ConnectorService {
     this.#connectors = connectors
     this.#clock = clock
     this.#nodes = nodes.share<ConnectorQuestions>('connectors', {
+      wake: async (name) => this.#connectors.keepers.get(name)?.wake(),
       state: async () => this.#stateHere(),
       replay: async (name, id) => await this.#connectors.keepers.get(name)?.replay(id),
     })
@@ -109,11 +112,11 @@ export class ConnectorService {
 
   /** False when there is none. */
   async setPaused(name: string, isPaused: boolean): Promise<boolean> {
-    const { entries, known, keepers } = this.#connectors
+    const { entries, known } = this.#connectors
     const entry = known.get(name)
     if (entry === undefined) return false
     if (entry.isPaused !== isPaused) await entries.put(name, { isPaused, ...(!entry.isOfFile && { table: entry.table }) })
-    else if (!isPaused) keepers.get(name)?.wake()
+    else if (!isPaused) await this.#nodes.all('wake', [name])
     return true
   }
 

@@ -74,6 +74,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   #bufferedBytes = 0
   #written = 0
   #lost = 0
+  #deadLettersInARow = 0
 
   /** `places`: where to go on. Begins with `start`. */
   constructor(definition: SinkDefinition, places: Iterable<readonly [LogId, Position]>, services: RunServices) {
@@ -171,6 +172,7 @@ export class ConnectorRun implements Run, ReaderOwner {
       lastError: this.#standing.lastError,
       written: Math.max(0, this.#written - this.#deadLetters.count),
       deadLetters: this.#deadLetters.count,
+      deadLettersInARow: this.#deadLettersInARow,
       lost: this.#lost,
       buffered: this.#buffered,
       unread: this.#reader.unread,
@@ -219,6 +221,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   #finished(records: readonly StoredRecord[]): void {
     for (const record of records) {
       record.origin.finish(record)
+      this.#deadLettersInARow = record.isRefused ? this.#deadLettersInARow + 1 : 0
       this.#bufferedBytes -= record.sizeBytes
     }
     this.#buffered -= records.length

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The connectors of the cluster, as this node has its part in them: each runs on one node, and the next one takes it over when that node dies.
 
+import { type Alarms, summarize } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -12,7 +13,7 @@ import type { Ports } from '#base/port/ports'
 import type { ClaimSink } from '#contract/client/claims'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { StorageType } from '#contract/client/engine-client'
+import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
@@ -22,7 +23,9 @@ import { type ConnectorTable, type Definition, filtersOf } from '../definition/d
 import type { SecretPlaces } from '../definition/secrets.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
+import { configurationProblems, deliveryProblems, lagProblems } from './connector-health.ts'
 import type { PublishMessage, RunCounters } from './connector-run.ts'
+import { type IdHistory, inheritedPrefix } from './id-history.ts'
 import { Keeper, type KeeperParts } from './keeper.ts'
 import { LetterBox } from './letter/letter-box.ts'
 import { NO_TOTALS, ProgressStore } from './progress-store.ts'
@@ -87,6 +90,7 @@ export class Connectors implements Component {
   #file: Config['connector']
   #known: ReadonlyMap<string, KnownConnector> = new Map()
   #cluster = ''
+  #idHistory: IdHistory = []
   #timer: Timer | undefined
   #isStarted = false
   #isStopped = false
@@ -158,15 +162,19 @@ export class Connectors implements Component {
     return { admit: (request) => of(request).admit(request), take: (request, body) => of(request).take(request, body) }
   }
 
+  /** Shown at once, whereas alarms wait. */
   warnings(): readonly string[] {
-    return [...this.#keepers].flatMap(([name, keeper]) => {
-      const figures = keeper.figures()
-      const problem = keeper.problem ?? (figures?.trouble === 'blocked' ? figures.lastError?.message : undefined)
-      return [
-        ...(problem === undefined ? [] : [`connector '${name}' waits until its set-up is mended: ${problem}`]),
-        ...(figures?.isAtRisk === true ? [`retention will soon remove messages that connector '${name}' has not carried`] : []),
-      ]
-    })
+    return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
+  }
+
+  reportAlarms(alarms: Alarms): void {
+    alarms.tell('connector', summarize([...this.#problems(deliveryProblems), ...this.#problems(configurationProblems)]))
+    alarms.tell('connector_lag', summarize(this.#problems(lagProblems)))
+  }
+
+  #problems(find: (name: string, keeper: Keeper, nowMs: number) => readonly string[]): readonly string[] {
+    const nowMs = this.#ports.clock.realtime()
+    return [...this.#keepers].flatMap(([name, keeper]) => find(name, keeper, nowMs))
   }
 
   /** What connectors have still to get of the logs. */
@@ -238,6 +246,7 @@ export class Connectors implements Component {
   /** '' when the metadata can't be reached: it is tried again. */
   async #drawIds(): Promise<string> {
     try {
+      this.#idHistory = await this.progress.idHistory()
       return await this.progress.cluster(this.#ports.random.stream('connector ids'))
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -250,6 +259,7 @@ export class Connectors implements Component {
     const cluster = (): string => this.#cluster
     const frame = {
       ...properties,
+      inheritedPrefix: (log: LogId, position: Position) => inheritedPrefix(this.#idHistory, log, position),
       get cluster() {
         return cluster()
       },

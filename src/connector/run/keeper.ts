@@ -79,6 +79,11 @@ export class Keeper {
     return this.#problem
   }
 
+  /** Undefined while the connector does not run here. */
+  get definition(): Definition | undefined {
+    return this.#held?.definition
+  }
+
   get isRunning(): boolean {
     return this.#held !== undefined
   }
@@ -95,6 +100,7 @@ export class Keeper {
 
   /** Takes effect with the next review. */
   set(table: ConnectorTable | undefined): void {
+    if (table !== this.#table) this.#problem = undefined
     this.#table = table
   }
 
@@ -130,7 +136,8 @@ export class Keeper {
       if (this.#held === undefined && this.#table !== undefined) await this.#take(this.#table)
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#problem = isPlatformError(error, ERROR_CODES.configInvalid) ? messageOf(error) : undefined
+      const needsOperator = error.code === ERROR_CODES.configInvalid || error.code === ERROR_CODES.platformUnsupported
+      this.#problem = needsOperator ? messageOf(error) : undefined
       this.#log('debug', 'a connector is looked at again later', error)
     }
   }
@@ -144,6 +151,7 @@ export class Keeper {
     const key = this.#progressKey(table)
     const glance = await progress.glance(key)
     const isFree = glance === undefined || this.#isFree(glance.progress)
+    if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#parts.patience() : 0)) return
     const definition = await readDefinition(this.#name, table, this.#parts.secrets)

@@ -3,7 +3,6 @@
 //
 //   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "places": [[log, next]…], "totals"}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
-//   'connector-ids'                 what ids of records begin with, drawn once for the cluster
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
@@ -11,6 +10,7 @@ import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-client'
 import type { BrokerIdentity } from '#contract/record/session'
+import { decodeIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY, type IdHistory } from './id-history.ts'
 
 /** Since the connector was created. */
 export interface Totals {
@@ -39,7 +39,6 @@ export interface SavedProgress {
 }
 
 const VERSION = 1
-const IDS_KEY = Buffer.from('connector-ids')
 const ID_BYTES = 5
 
 export const NO_TOTALS: Totals = Object.freeze({ written: 0, deadLetters: 0, lost: 0 })
@@ -87,15 +86,19 @@ export class ProgressStore {
     await this.#kv.deleteSpan(spanOf(name))
   }
 
+  async idHistory(): Promise<IdHistory> {
+    return decodeIdHistory((await this.#kv.get(ID_HISTORY_KEY)).item?.value)
+  }
+
   /** What ids begin with: whoever asks first draws it. */
   async cluster(random: Random): Promise<string> {
     const drawn = random.bytes(ID_BYTES).toString('hex')
-    const reply = await this.#kv.compareAndSet(IDS_KEY, 0, Buffer.from(drawn)).catch((error: unknown) => {
+    const reply = await this.#kv.compareAndSet(ID_PREFIX_KEY, 0, Buffer.from(drawn)).catch((error: unknown) => {
       if (!isPlatformError(error, ERROR_CODES.outcomeUnknown)) throw error
       return undefined
     })
     if (reply?.kind === 'done') return drawn
-    const found = reply?.item ?? (await this.#kv.get(IDS_KEY)).item
+    const found = reply?.item ?? (await this.#kv.get(ID_PREFIX_KEY)).item
     return found === undefined ? await this.cluster(random) : found.value.toString()
   }
 }

@@ -10,6 +10,8 @@ export interface RunFigures {
   /** Since the connector runs on this node. */
   readonly written: number
   readonly deadLetters: number
+  /** Since the last record that was written. Absent for sources. */
+  readonly deadLettersInARow?: number
   readonly lost: number
   /** Read and not written yet. */
   readonly buffered: number

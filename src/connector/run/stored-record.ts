@@ -10,6 +10,8 @@ import type { SinkRecord } from '../sink/sink.ts'
 export interface RecordFrame {
   /** What ids begin with: drawn once for each cluster. */
   readonly cluster: string
+  /** The id prefix of a record that was stored before a restore. */
+  inheritedPrefix?(log: LogId, position: Position): string | undefined
   decode(headers: Buffer): MessageProperties
 }
 
@@ -72,7 +74,8 @@ export class StoredRecord implements SinkRecord {
   }
 
   get id(): string {
-    return `${this.#frame.cluster}-${this.origin.log}-${this.position}`
+    const prefix = this.#frame.inheritedPrefix?.(this.origin.log, this.position) ?? this.#frame.cluster
+    return `${prefix}-${this.origin.log}-${this.position}`
   }
 
   get properties(): MessageProperties {

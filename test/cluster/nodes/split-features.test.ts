@@ -2,6 +2,7 @@
 // Every feature on one cluster whose roles are on separate nodes. The tests build on each other's data, and the last ones kill the brokers.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { renameSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
@@ -24,6 +25,7 @@ const READINGS = ['{"temp":20}', '{"temp":31}', '{"temp":35}']
 
 let meta: ServerProcess
 let metaDirectory: string
+let archivePath: string
 let engine: ServerProcess
 let first: SplitBroker
 let second: SplitBroker
@@ -32,7 +34,8 @@ let api: ConnectorApi
 let adminKey: string
 
 before(async () => {
-  const archive = `[[archive]]\nname = "cold"\ntype = "directory"\npath = "${temporaryDirectory(life)}"\n`
+  archivePath = temporaryDirectory(life)
+  const archive = `[[archive]]\nname = "cold"\ntype = "directory"\npath = "${archivePath}"\n`
   const { cluster, brokers } = await startSplitCluster(life, archive)
   ;[first, second] = brokers
   meta = cluster.process(1)
@@ -190,6 +193,30 @@ test('engines archive messages and write snapshots', async () => {
   await assertOnEveryRole('/archives', 'messages', [READINGS.length])
   await assertOnEveryRole('/archives', 'state', ['ok'])
   assert.ok(Number((await column(meta, '/archives', 'snapshotBytes'))[0]) > 0)
+})
+
+test('a failing connector and a failing archive raise alarms that every role shows', async () => {
+  let status = 500
+  const sink = createServer((_, response) => response.writeHead(status).end())
+  life.after(() => void sink.close())
+  await once(sink.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${(sink.address() as AddressInfo).port}/`
+  await api.set('failing', { type: 'http', filter: 'plant/#', start: 'earliest', url })
+  renameSync(archivePath, `${archivePath}.away`)
+  await assert.rejects(api.ask('POST', '/archives/snapshot'))
+  const raised = async (node: ServerProcess) =>
+    new Set((await column(node, '/alarms', 'name')).filter((name) => name === 'archive' || name === 'connector'))
+  for (const node of [meta, engine, second.process])
+    await eventually(async () => assert.deepEqual(await raised(node), new Set(['archive', 'connector'])))
+  assert.match((await column(meta, '/nodes', 'warnings')).join(), /connector 'failing' keeps failing/)
+
+  status = 204
+  renameSync(`${archivePath}.away`, archivePath)
+  await eventually(() => api.ask('POST', '/archives/snapshot'))
+  await api.ask('POST', '/connectors/failing/resume')
+  assert.equal((await api.until('failing', ({ written }) => written === READINGS.length)).deadLetters, 0)
+  await eventually(async () => assert.deepEqual(await raised(meta), new Set()))
+  await api.remove('failing')
 })
 
 test('every resource of the API answers alike on every role', async () => {

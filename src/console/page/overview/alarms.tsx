@@ -43,12 +43,13 @@ const concernOf = ({ node, severity, message, raisedAt }: Alarm): Concern => ({
   since: raisedAt,
 })
 
-/** An alarm is among the warnings of its node, too. */
+/** An alarm is among the warnings of its node, too, behind the name of a component. */
 function concernsOf({ nodeId: node, answers, reasons = [], warnings = [] }: MemberAnswer, alarms: readonly Alarm[]): readonly Concern[] {
   if (!answers) return [{ node, colour: 'bad', text: 'does not answer' }]
-  const told = new Set(alarms.filter((alarm) => alarm.node === node).map(({ message }) => message))
+  const isAlarm = (warning: string): boolean =>
+    alarms.some((alarm) => alarm.node === node && alarm.message.includes(warning.replace(/^[^:]*: /, '')))
   return [
     ...reasons.map((text) => ({ node, colour: 'bad', text }) as const),
-    ...warnings.filter((text) => !told.has(text)).map((text) => ({ node, colour: 'warn', text }) as const),
+    ...warnings.filter((text) => !isAlarm(text)).map((text) => ({ node, colour: 'warn', text }) as const),
   ]
 }

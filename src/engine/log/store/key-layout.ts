@@ -34,7 +34,7 @@
 import { prefixEnd, readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvOperation, KvRange } from '#base/port/kv'
+import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Writer, WrittenPlace } from '../append/writer-table.ts'
 import { HOLDINGS, type PartialReplica } from '../replica/holding-table.ts'
@@ -301,6 +301,10 @@ export const isHoldingKey = (key: Buffer): boolean => key.length === PREFIX_BYTE
 export const isChunkKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.chunk
 
 export const isStateKey = (key: Buffer): boolean => key.length === PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.state
+
+/** Undefined unless the pair is the state of a log. */
+export const storedEndOf = ({ key, value }: KvPair): { readonly log: LogId; readonly end: Position } | undefined =>
+  isStateKey(key) ? { log: logOfKey(key), end: decodeState(value).end } : undefined
 
 /** Position in the key of a record with a key. */
 export const recordKeyPositionOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 8)

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Collects what a restore needs to preserve the ids that connectors give to records (D-981).
+import type { KvPair } from '#base/port/kv'
+import { extendIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY } from '#connector'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { storedEndOf } from '#engine'
+import { RestoredItem } from '#meta'
+import { GROUP } from '../wiring/group-ids.ts'
+
+export class RestoredIds {
+  readonly #prefix = new RestoredItem(GROUP.metadata, ID_PREFIX_KEY)
+  readonly #history = new RestoredItem(GROUP.metadata, ID_HISTORY_KEY)
+  /** Only applied records count: the old cluster may have replaced an uncommitted one. */
+  readonly appliedEnds = new Map<LogId, Position>()
+
+  /** Called with every pair of the old cluster. */
+  take(pair: KvPair): void {
+    this.#prefix.take(pair)
+    this.#history.take(pair)
+    const stored = storedEndOf(pair)
+    if (stored !== undefined) this.appliedEnds.set(stored.log, stored.end)
+  }
+
+  /** What to store after all other pairs. Records before `ends` keep their ids. */
+  pairs(ends: ReadonlyMap<LogId, Position>): readonly KvPair[] {
+    if (this.#prefix.value === undefined && this.#history.value === undefined) return []
+    return [this.#history.pairWith(extendIdHistory(this.#history.value, this.#prefix.value, ends))]
+  }
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// What an operator must know about a connector, as sentences for alarms and health warnings.
+import type { Keeper } from './keeper.ts'
+
+/** How long a message may be overdue, beyond its batch time. */
+const LAG_MS_MAX = 300_000
+const DEAD_LETTERS_IN_A_ROW_MAX = 10
+
+type Watched = Pick<Keeper, 'problem' | 'definition' | 'figures'>
+
+/** What waiting will not fix. */
+export function configurationProblems(name: string, keeper: Watched): readonly string[] {
+  const figures = keeper.figures()
+  const blocker = keeper.problem ?? (figures?.trouble === 'blocked' ? figures.lastError?.message : undefined)
+  return [
+    ...(blocker === undefined ? [] : [`connector '${name}' is blocked until its configuration is fixed: ${blocker}`]),
+    ...(keeper.definition?.defects ?? []).map((defect) => `connector '${name}' has a setting that cannot work: ${defect}`),
+  ]
+}
+
+/** Health warnings need no login, so these omit the target's error, which may quote a payload. */
+export function deliveryProblems(name: string, keeper: Watched): readonly string[] {
+  const { trouble, deadLettersInARow = 0 } = keeper.figures() ?? {}
+  if (trouble === 'retrying') return [`connector '${name}' keeps failing: robustmq ctl connectors list shows why`]
+  if (deadLettersInARow < DEAD_LETTERS_IN_A_ROW_MAX) return []
+  return [
+    `connector '${name}' dead-lettered its last ${deadLettersInARow} messages: robustmq ctl connectors dead-letters ${name} shows why`,
+  ]
+}
+
+export function lagProblems(name: string, keeper: Watched, nowMs: number): readonly string[] {
+  const { definition } = keeper
+  const { oldestMs = nowMs, isAtRisk = false } = keeper.figures() ?? {}
+  if (isAtRisk) return [`retention will soon remove messages that connector '${name}' has not forwarded`]
+  if (definition === undefined || definition.source !== undefined || nowMs - oldestMs <= definition.batch.waitMs + LAG_MS_MAX) return []
+  return [`connector '${name}' is ${Math.floor((nowMs - oldestMs) / 60_000)} minutes behind: check its target and its rate`]
+}

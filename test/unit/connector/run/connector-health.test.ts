@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// When a running connector needs an operator.
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import type { Definition } from '../../../../src/connector/definition/definition.ts'
+import { deliveryProblems, lagProblems } from '../../../../src/connector/run/connector-health.ts'
+import type { KeeperFigures } from '../../../../src/connector/run/keeper.ts'
+
+const keeperWith = (figures: Partial<KeeperFigures>) => ({
+  problem: undefined,
+  definition: { batch: { waitMs: 600_000 } } as Definition,
+  figures: () => figures as KeeperFigures,
+})
+
+it('a connector lags once a message has waited five minutes beyond batch_time', () => {
+  assert.deepEqual(lagProblems('c', keeperWith({}), 960_000), [])
+  assert.deepEqual(lagProblems('c', keeperWith({ oldestMs: 0 }), 900_000), [])
+  assert.match(lagProblems('c', keeperWith({ oldestMs: 0 }), 960_000).join(), /'c' is 16 minutes behind/)
+})
+
+it('a run of ten dead letters is a problem', () => {
+  assert.deepEqual(deliveryProblems('c', keeperWith({ deadLettersInARow: 9 })), [])
+  assert.match(deliveryProblems('c', keeperWith({ deadLettersInARow: 10 })).join(), /dead-lettered its last 10 messages/)
+})
