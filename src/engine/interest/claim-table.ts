@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // From which position on the records of a topic are owed to somebody, as of one moment. Filters are kept as a tree, and sessions with the same filter as one.
+
+import { FilterTrie } from '#base/collection/filter-trie'
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Claims } from '../log/care/clearing.ts'
 
 const NOTHING = Number.POSITIVE_INFINITY
 
-class Node {
-  readonly children = new Map<string, Node>()
+/** The lowest positions that the subscribers of one filter still need. */
+class FilterHolds {
   /** Of readers that are connected. */
   behind: Map<LogId, Position> | undefined
   /** Of sessions that are away: a log that is not there is owed from its beginning. */
@@ -15,7 +17,7 @@ class Node {
 }
 
 export class ClaimTable implements ClaimSink, Claims {
-  readonly #root = new Node()
+  readonly #filters = new FilterTrie<FilterHolds>()
   readonly #inFlight = new Map<LogId, Position[]>()
   readonly #answers = new Map<LogId, Map<string, Position>>()
   /** Ends of the logs at that moment: of what came later nothing is known. */
@@ -26,21 +28,21 @@ export class ClaimTable implements ClaimSink, Claims {
   }
 
   behind(filter: string, log: LogId, from: Position): void {
-    const node = this.#nodeOf(filter)
-    node.behind ??= new Map()
-    node.behind.set(log, Math.min(from, node.behind.get(log) ?? NOTHING))
+    const holds = this.#holdsOf(filter)
+    holds.behind ??= new Map()
+    holds.behind.set(log, Math.min(from, holds.behind.get(log) ?? NOTHING))
   }
 
   away(filter: string, reached: ReadonlyMap<LogId, Position>): void {
-    const node = this.#nodeOf(filter)
-    if (node.away === undefined) {
-      node.away = new Map(reached)
+    const holds = this.#holdsOf(filter)
+    if (holds.away === undefined) {
+      holds.away = new Map(reached)
       return
     }
-    for (const [log, position] of node.away) {
+    for (const [log, position] of holds.away) {
       const other = reached.get(log)
-      if (other === undefined) node.away.delete(log)
-      else if (other < position) node.away.set(log, other)
+      if (other === undefined) holds.away.delete(log)
+      else if (other < position) holds.away.set(log, other)
     }
   }
 
@@ -62,7 +64,7 @@ export class ClaimTable implements ClaimSink, Claims {
     }
     let from = answers.get(topic)
     if (from === undefined) {
-      from = search(this.#root, topic.split('/'), 0, log, !topic.startsWith('$'))
+      from = this.#filters.matching(topic).reduce((lowest, holds) => Math.min(lowest, heldFrom(holds, log)), NOTHING)
       answers.set(topic, from)
     }
     return from
@@ -72,31 +74,10 @@ export class ClaimTable implements ClaimSink, Claims {
     return this.#inFlight.get(log)?.some((position) => position >= from && position < to) ?? false
   }
 
-  #nodeOf(filter: string): Node {
-    let node = this.#root
-    for (const level of filter.split('/')) {
-      let child = node.children.get(level)
-      if (child === undefined) {
-        child = new Node()
-        node.children.set(level, child)
-      }
-      node = child
-    }
-    return node
+  #holdsOf(filter: string): FilterHolds {
+    return this.#filters.update(filter, (holds) => holds ?? new FilterHolds())
   }
 }
 
-const fromOf = (node: Node | undefined, log: LogId): Position =>
-  node === undefined ? NOTHING : Math.min(node.behind?.get(log) ?? NOTHING, node.away === undefined ? NOTHING : (node.away.get(log) ?? 0))
-
-/** The lowest position among the filters that match. A wildcard in the first level leaves out topics that begin with '$' [MQTT-4.7.2-1]. */
-function search(node: Node, levels: readonly string[], at: number, log: LogId, wildcards: boolean): Position {
-  // '#' also stands for the level above it [MQTT-4.7.1-2].
-  let from = wildcards ? fromOf(node.children.get('#'), log) : NOTHING
-  const level = levels[at]
-  if (level === undefined) return Math.min(from, fromOf(node, log))
-  const child = node.children.get(level)
-  if (child !== undefined) from = Math.min(from, search(child, levels, at + 1, log, true))
-  const any = wildcards ? node.children.get('+') : undefined
-  return any === undefined ? from : Math.min(from, search(any, levels, at + 1, log, true))
-}
+const heldFrom = ({ behind, away }: FilterHolds, log: LogId): Position =>
+  Math.min(behind?.get(log) ?? NOTHING, away === undefined ? NOTHING : (away.get(log) ?? 0))

@@ -1,20 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which topics somebody wants (D4): filters, counted, and for each topic the remembered answer whether any of them matches.
+
+import { FilterTrie } from '#base/collection/filter-trie'
 import { hasWildcard } from '#base/topic-filter'
 
 /** Answers remembered; all are dropped when there are more, or when a change could alter them. */
 const ANSWERS_MAX = 65_536
 
-class FilterNode {
-  /** Undefined at the end of most filters: an empty Map is larger than all else that a filter costs here. */
-  children: Map<string, FilterNode> | undefined = undefined
-  /** Registrations of the filter that ends here. */
-  count = 0
-}
-
 export class InterestTable {
   readonly #exact = new Map<string, number>()
-  readonly #root = new FilterNode()
+  /** Reference counts of the filters with wildcards. */
+  readonly #wildcards = new FilterTrie<number>()
   readonly #answers = new Map<string, boolean>()
   #wildcardCount = 0
 
@@ -30,17 +26,7 @@ export class InterestTable {
       if (count === 0) this.#answers.set(filter, true)
       return
     }
-    let node = this.#root
-    for (const level of filter.split('/')) {
-      node.children ??= new Map()
-      let child = node.children.get(level)
-      if (child === undefined) {
-        child = new FilterNode()
-        node.children.set(level, child)
-      }
-      node = child
-    }
-    if (++node.count > 1) return
+    if (this.#wildcards.update(filter, (count = 0) => count + 1) > 1) return
     this.#wildcardCount++
     this.#answers.clear()
   }
@@ -48,8 +34,12 @@ export class InterestTable {
   /** Removes one registration. False when there was none. */
   remove(filter: string): boolean {
     if (hasWildcard(filter)) {
-      const removal = removeBelow(this.#root, filter.split('/'), 0)
-      if (removal !== 'last') return removal === 'one'
+      let before = 0
+      this.#wildcards.update(filter, (count = 0) => {
+        before = count
+        return count > 1 ? count - 1 : undefined
+      })
+      if (before !== 1) return before > 1
       this.#wildcardCount--
       this.#answers.clear()
       return true
@@ -75,42 +65,9 @@ export class InterestTable {
   }
 
   #answer(topic: string): boolean {
-    const answer = this.#exact.has(topic) || (this.#wildcardCount > 0 && this.#matchesWildcard(topic))
+    const answer = this.#exact.has(topic) || (this.#wildcardCount > 0 && this.#wildcards.matches(topic))
     if (this.#answers.size >= ANSWERS_MAX) this.#answers.clear()
     this.#answers.set(topic, answer)
     return answer
   }
-
-  /** A wildcard in the first level leaves out topics that begin with '$' [MQTT-4.7.2-1]. */
-  #matchesWildcard(topic: string): boolean {
-    const levels = topic.split('/')
-    if (!topic.startsWith('$')) return matchesBelow(this.#root, levels, 0)
-    const child = this.#root.children?.get(levels[0] as string)
-    return child !== undefined && matchesBelow(child, levels, 1)
-  }
-}
-
-function matchesBelow(node: FilterNode, levels: readonly string[], at: number): boolean {
-  // '#' also stands for the level above it [MQTT-4.7.1-2].
-  if ((node.children?.get('#')?.count ?? 0) > 0) return true
-  const level = levels[at]
-  if (level === undefined) return node.count > 0
-  const one = node.children?.get('+')
-  if (one !== undefined && matchesBelow(one, levels, at + 1)) return true
-  const literal = node.children?.get(level)
-  return literal !== undefined && matchesBelow(literal, levels, at + 1)
-}
-
-/** 'last': the filter is not registered any more. */
-function removeBelow(node: FilterNode, levels: readonly string[], at: number): 'none' | 'one' | 'last' {
-  const level = levels[at]
-  if (level === undefined) {
-    if (node.count === 0) return 'none'
-    return --node.count === 0 ? 'last' : 'one'
-  }
-  const child = node.children?.get(level)
-  if (child === undefined) return 'none'
-  const removal = removeBelow(child, levels, at + 1)
-  if (removal === 'last' && child.count === 0 && (child.children?.size ?? 0) === 0) node.children?.delete(level)
-  return removal
 }

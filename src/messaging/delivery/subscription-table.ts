@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Who gets a topic's messages on this broker. Answers are remembered per topic and forgotten when a subscription changes.
 import { assert } from '#base/assert'
+import { FilterTrie } from '#base/collection/filter-trie'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
@@ -33,19 +34,12 @@ export interface Target extends Claim {
 
 export type Route = readonly Target[]
 
-/** A level of filters. Most have either further levels or subscriptions: an empty Map costs as much memory as the rest of a subscription. */
-interface Node {
-  children: Map<string, Node> | undefined
-  /** Subscriptions that end at this level, by subscriber. */
-  here: Map<Subscriber, Subscription> | undefined
-}
-
 const NOBODY: Route = Object.freeze([])
 /** Topics whose route is remembered. */
 const ROUTES_MAX = 100_000
 
 export class SubscriptionTable {
-  readonly #root: Node = newNode()
+  readonly #filters = new FilterTrie<Map<Subscriber, Subscription>>()
   readonly #routes = new Map<string, Route>()
   #size = 0
 
@@ -57,53 +51,30 @@ export class SubscriptionTable {
   /** Each once. Goes through all subscriptions. */
   subscribers(): ReadonlySet<Subscriber> {
     const found = new Set<Subscriber>()
-    const nodes = [this.#root]
-    for (let node = nodes.pop(); node !== undefined; node = nodes.pop()) {
-      for (const subscriber of node.here?.keys() ?? []) found.add(subscriber)
-      for (const child of node.children?.values() ?? []) nodes.push(child)
-    }
+    for (const subscribers of this.#filters.values()) for (const subscriber of subscribers.keys()) found.add(subscriber)
     return found
   }
 
   /** Whether any filter begins with this level. */
   hasBranch(level: string): boolean {
-    return this.#root.children?.has(level) === true
+    return this.#filters.hasFirstLevel(level)
   }
 
   /** Adds, or replaces the one with the same filter. */
   add(subscriber: Subscriber, subscription: Subscription): void {
-    let node = this.#root
-    for (const level of subscription.filter.split('/')) {
-      node.children ??= new Map()
-      let child = node.children.get(level)
-      if (child === undefined) {
-        child = newNode()
-        node.children.set(level, child)
-      }
-      node = child
-    }
-    node.here ??= new Map()
-    if (!node.here.has(subscriber)) this.#size++
-    node.here.set(subscriber, subscription)
+    const subscribers = this.#filters.update(subscription.filter, (current) => current ?? new Map<Subscriber, Subscription>())
+    if (!subscribers.has(subscriber)) this.#size++
+    subscribers.set(subscriber, subscription)
     this.#routes.clear()
   }
 
   remove(subscriber: Subscriber, filter: string): void {
-    const path: Node[] = [this.#root]
-    const levels = filter.split('/')
-    for (const level of levels) {
-      const child = path[path.length - 1]?.children?.get(level)
-      if (child === undefined) return
-      path.push(child)
-    }
-    if (!path[path.length - 1]?.here?.delete(subscriber)) return
-    this.#size--
-    for (let depth = levels.length; depth > 0; depth--) {
-      const node = path[depth]
-      if (node === undefined || (node.here?.size ?? 0) > 0 || (node.children?.size ?? 0) > 0) break
-      path[depth - 1]?.children?.delete(levels[depth - 1] as string)
-    }
-    this.#routes.clear()
+    this.#filters.update(filter, (subscribers) => {
+      if (!subscribers?.delete(subscriber)) return subscribers
+      this.#size--
+      this.#routes.clear()
+      return subscribers.size > 0 ? subscribers : undefined
+    })
   }
 
   /** All claims on a topic, one for each subscriber. */
@@ -118,40 +89,15 @@ export class SubscriptionTable {
 
   #match(topic: string): Route {
     const found = new Map<Subscriber, Subscription[]>()
-    const levels = topic.split('/')
-    // A topic that begins with '$' is never matched by a leading wildcard [MQTT-4.7.2-1].
-    const plain = !topic.startsWith('$')
-    let frontier: Node[] = [this.#root]
-    for (let depth = 0; depth < levels.length && frontier.length > 0; depth++) {
-      const wild = depth > 0 || plain
-      const next: Node[] = []
-      for (const node of frontier) {
-        const exact = node.children?.get(levels[depth] as string)
-        if (exact !== undefined) next.push(exact)
-        if (!wild) continue
-        const any = node.children?.get('+')
-        if (any !== undefined) next.push(any)
-        collect(node.children?.get('#'), found)
+    for (const subscribers of this.#filters.matching(topic)) {
+      for (const [subscriber, subscription] of subscribers) {
+        const others = found.get(subscriber)
+        if (others === undefined) found.set(subscriber, [subscription])
+        else others.push(subscription)
       }
-      frontier = next
-    }
-    for (const node of frontier) {
-      collect(node, found)
-      collect(node.children?.get('#'), found)
     }
     if (found.size === 0) return NOBODY
     return [...found].map(([subscriber, subscriptions]) => mergeClaims(subscriber, subscriptions))
-  }
-}
-
-const newNode = (): Node => ({ children: undefined, here: undefined })
-
-function collect(node: Node | undefined, into: Map<Subscriber, Subscription[]>): void {
-  if (node?.here === undefined) return
-  for (const [subscriber, subscription] of node.here) {
-    const others = into.get(subscriber)
-    if (others === undefined) into.set(subscriber, [subscription])
-    else others.push(subscription)
   }
 }
 
