@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Long work in short turns: whatever else the loop has to do comes in between.
 import type { Clock } from '../port/clock.ts'
+import { sleep } from './sleep.ts'
 
 /** One item may take longer by itself, and what the items set going comes on top. */
 const TURN_MS_MAX = 5
@@ -16,7 +17,7 @@ export async function inTurns<T>(clock: Clock, items: Iterable<T>, work: (item: 
     if (--left > 0) continue
     left = ITEMS
     if (clock.monotonic() < endsMs) continue
-    await new Promise<void>((resolve) => clock.after(0, resolve))
+    await sleep(clock, 0)
     endsMs = clock.monotonic() + TURN_MS_MAX
   }
 }
@@ -37,7 +38,7 @@ const ITEMS_OF_STEP = 10
 export async function spread<T>(clock: Clock, items: readonly T[], work: (item: T) => void): Promise<void> {
   const atOnce = Math.max(ITEMS_OF_STEP, Math.ceil((items.length * STEP_MS) / SPREAD_MS_MAX))
   for (let from = 0; from < items.length; from += atOnce) {
-    if (from > 0) await new Promise<void>((resolve) => clock.after(STEP_MS, resolve))
+    if (from > 0) await sleep(clock, STEP_MS)
     for (const item of items.slice(from, from + atOnce)) work(item)
   }
 }

@@ -3,7 +3,7 @@
 
 import type { LogBacklog } from '#contract/client/directory/session-directory'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { RecordCursor } from '#contract/record/record-batch'
+import { PageReader } from '#contract/client/page-reader'
 import type { ShardStore } from '#messaging'
 
 const READ_BYTES = 1024 * 1024
@@ -17,14 +17,11 @@ export async function countBacklog(
   countMax: number,
 ): Promise<LogBacklog> {
   const { end } = store.extent(log)
-  const cursor = new RecordCursor()
   let messages = 0
   for (let next = from; next < end; ) {
     const reading = await store.read({ log, from: next, filters, bytesMax: READ_BYTES })
-    for (const batch of reading.batches) {
-      cursor.reset(batch)
-      while (cursor.next()) if (cursor.qos > 0) messages++
-    }
+    const page = new PageReader(reading.batches)
+    while (page.next()) if (page.record.qos > 0) messages++
     if (messages >= countMax) return { log, messages: countMax, isMore: true }
     if (reading.atEnd) break
     next = reading.next

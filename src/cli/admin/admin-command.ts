@@ -3,6 +3,7 @@
 
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
@@ -247,4 +248,4 @@ function fail(shell: Shell, { problem, isUsage }: Extract<Answer, { kind: 'faile
 const doneText = ({ done }: Command, values: Values): string =>
   done.replaceAll(/\{(\w+)\}/g, (_, name) => printable(String(values.get(`path.${name}`) ?? values.get(`body.${name}`))))
 
-const pause = (clock: Clock, delayMs: number): Promise<void> => new Promise((resolve) => void clock.after(delayMs, resolve))
+const pause = (clock: Clock, delayMs: number): Promise<void> => sleep(clock, delayMs)

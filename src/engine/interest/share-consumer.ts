@@ -3,8 +3,9 @@
 // comes back. At the tail it is fed from memory; when nobody has room it keeps a position, and reads from the log once there is.
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { atMost, exactly } from '#contract/client/loss'
+import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { ShareCursor } from './share-cursor.ts'
 
 /** What a consumer needs of a log. */
@@ -194,14 +195,12 @@ export class SharedConsumer implements ShareConsumer {
     const batches = await source.catchUp.fetch(positions)
     if (this.#isOver(follower)) return false
     const taken = new Set<Position>()
-    const record = new RecordCursor()
+    const page = new PageReader(batches)
     let hasRoom = true
-    for (const batch of batches) {
-      record.reset(batch)
-      while (hasRoom && record.next()) {
-        if (cursor.isOpen(record.position)) hasRoom = this.#sink.offer(source.log, batch, record)
-        if (hasRoom) taken.add(record.position)
-      }
+    while (hasRoom && page.next()) {
+      const { batch, record } = page
+      if (cursor.isOpen(record.position)) hasRoom = this.#sink.offer(source.log, batch, record)
+      if (hasRoom) taken.add(record.position)
     }
     if (hasRoom) {
       for (const position of positions) {
@@ -227,16 +226,12 @@ export class SharedConsumer implements ShareConsumer {
       reader: this.#sink.reader,
     })
     if (this.#isOver(follower)) return false
-    if (result.from > from) this.#sink.missed(log, from, result.from, result.lost ?? atMost(result.from - from))
-    const record = new RecordCursor()
-    for (const batch of result.batches) {
-      record.reset(batch)
-      while (record.next()) {
-        // What came back meanwhile goes first.
-        if (cursor.hasReturned) return true
-        if (record.position < cursor.next || record.qos === 0) continue
-        if (!this.#handOut(log, cursor, batch, record)) return false
-      }
+    const loss = lossBefore(result, from)
+    if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
+    const page = new PageReader(result.batches)
+    // Records that were requeued in the meantime go first.
+    while (!cursor.hasReturned && page.next(cursor.next)) {
+      if (page.record.qos > 0 && !this.#handOut(log, cursor, page.batch, page.record)) return false
     }
     if (cursor.hasReturned) return true
     cursor.next = Math.max(cursor.next, result.next)

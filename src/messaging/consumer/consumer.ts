@@ -3,8 +3,9 @@
 // else, and reads from the log until it has caught up.
 import { LazyMap, LazySet } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { atMost, type Loss } from '#contract/client/loss'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { Loss } from '#contract/client/loss'
+import { lossBefore, PageReader } from '#contract/client/page-reader'
+import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Target } from '../delivery/subscription-table.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import type { Laggards } from '../producer/laggards.ts'
@@ -248,11 +249,13 @@ export class Consumer {
         const { appetite: recordsMax, reader } = this.#outlet
         const result = await pages.read({ log, from, filters, bytesMax: this.#outlet.appetiteBytes(), recordsMax, reader })
         if (this.#closed) return
-        if (result.from > from) this.#outlet.missed(log, from, result.from, result.lost ?? atMost(result.from - from))
-        const refused = result.batches.findIndex((batch) => !this.#offerAll(follower, batch))
+        const loss = lossBefore(result, from)
+        if (loss !== undefined) this.#outlet.missed(log, from, result.from, loss)
+        const page = new PageReader(result.batches)
+        const isAccepted = this.#offerAll(follower, page)
         this.#reportDrops()
-        if (refused >= 0) {
-          pages.keep(log, filters, result, refused)
+        if (!isAccepted) {
+          pages.keep(log, filters, result, page.batchIndex)
           this.#outlet.advanced?.(log)
           // The others have their turn first when there is room again.
           this.#behind.delete(follower)
@@ -312,13 +315,10 @@ export class Consumer {
   }
 
   /** False when the outlet had no room; the follower then stands at the record it refused. */
-  #offerAll(follower: Follower, batch: RecordBatch): boolean {
-    const cursor = new RecordCursor()
-    cursor.reset(batch)
-    while (cursor.next()) {
+  #offerAll(follower: Follower, page: PageReader): boolean {
+    while (page.next(follower.next)) {
+      const { batch, topic, record: cursor } = page
       const { position } = cursor
-      if (position < follower.next) continue
-      const topic = batch.topics[cursor.topic] as string
       const target = this.#outlet.claim(topic, follower.log, position)
       if (target === undefined || !this.#isOwed(follower, target, cursor)) continue
       if (position < follower.awayUntil && this.#isDropped(topic, follower.log, position, batch.appendTimeMs)) continue

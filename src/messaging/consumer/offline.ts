@@ -5,7 +5,8 @@
 // only where their number is limited, and costs no memory but 16 bytes for each message that the limit lets through.
 import { Heap } from '#base/collection/heap'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { PageReader } from '#contract/client/page-reader'
+import type { RecordCursor } from '#contract/record/record-batch'
 import type { OfflineLimit } from '../directory/shard-router.ts'
 
 export interface OfflineLimits extends OfflineLimit {
@@ -77,7 +78,7 @@ export async function measureBacklog(
     let { from } = stretch
     while (from < stretch.until && !owner.closed()) {
       const { batches, next } = await store.read({ log: stretch.log, from, filters: owner.filters(), bytesMax: READ_BYTES })
-      for (const batch of batches) count(batch, { ...stretch, from }, owner, limits, newest, counts)
+      count(new PageReader(batches), { ...stretch, from }, owner, limits, newest, counts)
       from = next
     }
   }
@@ -90,19 +91,16 @@ export async function measureBacklog(
 }
 
 function count(
-  batch: RecordBatch,
+  page: PageReader,
   { log, from, until }: Stretch,
   owner: BacklogOwner,
   limits: OfflineLimits,
   newest: Newest,
   counts: Map<string, number>,
 ): void {
-  const cursor = new RecordCursor()
-  const ageMs = limits.nowMs - batch.appendTimeMs
-  cursor.reset(batch)
-  while (cursor.next()) {
-    if (cursor.position < from || cursor.position >= until) continue
-    const topic = batch.topics[cursor.topic] as string
+  while (page.next(from) && page.record.position < until) {
+    const { batch, topic, record: cursor } = page
+    const ageMs = limits.nowMs - batch.appendTimeMs
     if (cursor.expiryMs !== 0 && cursor.expiryMs <= limits.nowMs) continue
     if (!owner.owes(topic, log, cursor) || isTooOld(limits, topic, ageMs)) continue
     newest.add(log, cursor.position, batch.appendTimeMs)

@@ -3,6 +3,7 @@
 // The requests of a connection are appended in their order, also when an earlier one has to wait for its topic, its log or the end of an alarm.
 
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import { sleep } from '#base/pace/sleep'
 import { Slicer } from '#base/pace/slicer'
 import { inTurns } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
@@ -168,7 +169,7 @@ export class ProduceService {
     let beganMs = clock.monotonic()
     for (const entry of entries) {
       if (clock.monotonic() - beganMs > TURN_MS_MAX) {
-        await new Promise<void>((resolve) => clock.after(0, resolve))
+        await sleep(clock, 0)
         beganMs = clock.monotonic()
       }
       const checking = entry.refusal ?? this.#check(entry, call.version)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests that name many groups.
+
+import { sleep } from '#base/pace/sleep'
 import { inTurns } from '#base/pace/turns'
 import type { GroupSide } from './group-side.ts'
 
@@ -17,7 +19,7 @@ export async function forEachGroup<Asked extends string | { readonly groupId: st
   const groups = [...distinct.values()]
   const answers: Answer[] = []
   for (let at = 0; at < groups.length; at += AT_ONCE) {
-    if (at > 0) await new Promise<void>((resolve) => ports.clock.after(0, resolve))
+    if (at > 0) await sleep(ports.clock, 0)
     answers.push(...(await Promise.all(groups.slice(at, at + AT_ONCE).map(answer))))
   }
   return answers

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Metadata: the brokers, and for each partition the one to go to. Creates the topics that are asked for, where client and setting allow that.
+
+import { sleep } from '#base/pace/sleep'
 import { inTurns, mapInTurns } from '#base/pace/turns'
 import { namingLiveNodes } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
@@ -132,7 +134,7 @@ async function lookFor(side: TopicSide, request: Request, { caller }: Call, miss
     errors.set(wanted, outcome.error === KAFKA_ERROR.requestTimedOut ? KAFKA_ERROR.leaderNotAvailable : outcome.error)
   }
   for (let at = 0; at < missing.length; at += CREATED_AT_ONCE) {
-    if (at > 0) await new Promise<void>((resolve) => context.ports.clock.after(0, resolve))
+    if (at > 0) await sleep(context.ports.clock, 0)
     await Promise.all(missing.slice(at, at + CREATED_AT_ONCE).map(create))
   }
   return errors
