@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A set of texts in the order of their code units, for lists in pages: a page costs its own length, however many keys there are.
+import { partitionPoint } from './binary-search.ts'
 
 /** Keys in one chunk before it is split: adding a key moves at most so many. */
 const CHUNK_MAX = 512
@@ -43,23 +44,11 @@ export class SortedKeys {
 
   /** The last chunk whose first key is not behind `key`. */
   #chunkOf(key: string): number {
-    let [low, high] = [0, this.#chunks.length - 1]
-    while (low < high) {
-      const middle = (low + high + 1) >> 1
-      if (((this.#chunks[middle] as string[])[0] as string) <= key) low = middle
-      else high = middle - 1
-    }
-    return low
+    return partitionPoint(1, this.#chunks.length, (at) => ((this.#chunks[at] as string[])[0] as string) <= key) - 1
   }
 }
 
 /** Where `key` is, or belongs. */
 function placeOf(chunk: readonly string[], key: string): number {
-  let [low, high] = [0, chunk.length]
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if ((chunk[middle] as string) < key) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(0, chunk.length, (at) => (chunk[at] as string) < key)
 }

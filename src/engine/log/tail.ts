@@ -2,6 +2,7 @@
 // The recent batches of a log in memory. For a log of type rocksdb it always holds what the store does not have yet; for a log of type
 // memory it is all there is. All tails that share a budget give up their oldest batch first, whichever log it belongs to.
 import { assert } from '#base/assert'
+import { partitionPoint } from '#base/collection/binary-search'
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -180,14 +181,7 @@ export class Tail {
 
   /** Index, for `entry`, of the first batch that ends after `position`; `count` when there is none. */
   locate(position: Position): number {
-    let low = 0
-    let high = this.#entries.size
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#entries.at(middle) as TailEntry).end <= position) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(0, this.#entries.size, (at) => (this.#entries.at(at) as TailEntry).end <= position)
   }
 
   entry(index: number): TailEntry | undefined {

@@ -3,6 +3,7 @@
 // gets what other logs have for it.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { LogDescription, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -41,8 +42,9 @@ export class PatientReads implements ConsumedStore {
     return this.#store.describe(log)
   }
 
-  #pause<Result>(error: unknown, result: Result): Promise<Result> {
+  async #pause<Result>(error: unknown, result: Result): Promise<Result> {
     if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
-    return new Promise((resolve) => this.#clock.after(PAUSE_MS, () => resolve(result)))
+    await sleep(this.#clock, PAUSE_MS)
+    return result
   }
 }

@@ -2,6 +2,7 @@
 // Copies the logs of a node and a view of its state as of one moment, as a crash would leave them: what the state lacks is in the logs, and no log begins after what the state has.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { within } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import type { HeldLog, LogCopy, LogStore } from '../log-store.ts'
 
@@ -53,19 +54,7 @@ async function holdIfThere(store: LogStore, stores: () => readonly LogStore[]): 
   }
 }
 
-function inTime(clock: Clock, work: Promise<unknown>): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const text = 'the disk does not finish what is being written: it is full, or far too slow'
-    const timer = clock.after(HOLD_MS_MAX, () => reject(new PlatformError(ERROR_CODES.notReady, text)))
-    const settled =
-      <Outcome>(settle: (outcome: Outcome) => void) =>
-      (outcome: Outcome): void => {
-        timer.cancel()
-        settle(outcome)
-      }
-    work.then(
-      settled(() => resolve()),
-      settled(reject),
-    )
-  })
+async function inTime(clock: Clock, work: Promise<unknown>): Promise<void> {
+  const text = 'the disk does not finish what is being written: it is full, or far too slow'
+  await within(clock, HOLD_MS_MAX, work, () => new PlatformError(ERROR_CODES.notReady, text))
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which columns of a pack may have a topic that matches, by its directory alone.
+
+import { partitionPoint } from '#base/collection/binary-search'
 import { literalPrefix, matches } from '#base/topic-filter'
 import type { FilterSet } from '../../log/read/filter-set.ts'
 import { BOUND_LENGTH_MAX, boundOf, type ColumnBounds, type PackDirectory } from './format/pack-directory.ts'
@@ -37,13 +39,7 @@ export function* chooseColumns({ columns, bloom }: PackDirectory, filters: Filte
 
 /** The first column that does not end before `bound`. */
 function firstReaching(columns: readonly ColumnBounds[], bound: string): number {
-  let [low, high] = [0, columns.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((columns[middle] as ColumnBounds).last < bound) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(0, columns.length, (at) => (columns[at] as ColumnBounds).last < bound)
 }
 
 /** Compares the filter with the levels that all topics of the column begin with. */

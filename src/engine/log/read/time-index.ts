@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the place of a time in a log. Append times never fall within a log, so halving does: about log2 of the records that are kept, in reads of one chunk.
 import { must } from '#base/assert'
+import { partitionPoint } from '#base/collection/binary-search'
 import type { Position } from '#contract/client/engine-client'
 import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import type { Tail } from '../tail.ts'
@@ -17,15 +18,12 @@ export async function positionAt(log: ReadableLog, timeMs: number): Promise<Posi
 }
 
 function positionInTail(tail: Tail, timeMs: number): Position {
-  let low = 0
-  let high = tail.count
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    const { batch } = must(tail.entry(middle), 'an index below the count has an entry')
-    if (batch.appendTimeMs < timeMs) low = middle + 1
-    else high = middle
-  }
-  return tail.entry(low)?.base ?? tail.end
+  const index = partitionPoint(
+    0,
+    tail.count,
+    (at) => must(tail.entry(at), 'an index below the count has an entry').batch.appendTimeMs < timeMs,
+  )
+  return tail.entry(index)?.base ?? tail.end
 }
 
 /** Looks for the last chunk that begins before the time. All after it begin later. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One file of the log. It stays open until it is retired and its last reader is gone.
 import { must } from '#base/assert'
+import { partitionPoint } from '#base/collection/binary-search'
 import type { Disk, DiskFile } from '#base/port/disk'
 import { type LogPosition, segmentName } from './frame.ts'
 
@@ -70,12 +71,6 @@ export class Segment {
 
 /** The segment that holds a position. `segments` are dense and ascending, and the first begins at or before the position. */
 export function segmentAt(segments: readonly Segment[], position: LogPosition): Segment {
-  let low = 0
-  let high = segments.length - 1
-  while (low < high) {
-    const middle = (low + high + 1) >>> 1
-    if (segments[middle]!.base <= position) low = middle
-    else high = middle - 1
-  }
-  return must(segments[low], 'an entry that is held is in a segment that is kept')
+  const index = partitionPoint(1, segments.length, (at) => segments[at]!.base <= position) - 1
+  return must(segments[index], 'an entry that is held is in a segment that is kept')
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where the entries of one group are in the file that is written to: 25 bytes of memory for each, so that terms and positions never cost a read.
 import { assert } from '#base/assert'
+import { partitionPoint } from '#base/collection/binary-search'
 import type { LogIndex, Term } from '../../../core/message.ts'
 import type { LogPosition } from '../frame.ts'
 import type { TermStart } from './segment-index.ts'
@@ -115,27 +116,14 @@ export class EntryIndex {
     for (let index = this.#base + 1; index <= this.last; ) {
       const term = this.term(index)
       starts.push({ index, term })
-      let [low, high] = [index + 1, this.last + 1]
-      while (low < high) {
-        const middle = Math.floor((low + high) / 2)
-        if (this.term(middle) === term) low = middle + 1
-        else high = middle
-      }
-      index = low
+      index = partitionPoint(index + 1, this.last + 1, (at) => this.term(at) === term)
     }
     return starts
   }
 
   /** Index of the last entry that begins before `position`; `base` when none does. */
   lastBefore(position: LogPosition): LogIndex {
-    let low = 0
-    let high = this.#count
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#positions[this.#head + middle]! < position) low = middle + 1
-      else high = middle
-    }
-    return this.#base + low
+    return this.#base + partitionPoint(0, this.#count, (at) => this.#positions[this.#head + at]! < position)
   }
 
   #slot(index: LogIndex): number {

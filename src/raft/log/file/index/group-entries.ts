@@ -2,6 +2,7 @@
 // Where the entries of one group are: those of the segment that is written to one by one in memory, those of closed segments as one stretch for each
 // segment, whose rows are in the index file. So memory grows with segments, not with entries, and terms still never cost a read.
 import { assert, must } from '#base/assert'
+import { partitionPoint } from '#base/collection/binary-search'
 import type { LogIndex, Term } from '../../../core/message.ts'
 import { type LogPosition, RECORD } from '../frame.ts'
 import type { Segment } from '../segment.ts'
@@ -164,13 +165,6 @@ export class GroupEntries {
 
   /** Place of the stretch that holds an index. */
   #stretchAt(index: LogIndex): number {
-    let low = 0
-    let high = this.#stretches.length - 1
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1
-      if ((this.#stretches[middle] as Stretch).first <= index) low = middle
-      else high = middle - 1
-    }
-    return low
+    return partitionPoint(1, this.#stretches.length, (at) => (this.#stretches[at] as Stretch).first <= index) - 1
   }
 }
