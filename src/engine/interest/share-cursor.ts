@@ -22,10 +22,6 @@ export class ShareCursor {
     this.#open = new Set(open)
   }
 
-  get openCount(): number {
-    return this.#open.size
-  }
-
   get hasReturned(): boolean {
     return this.#returned.size > 0
   }
