@@ -9,7 +9,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair } from '#base/port/kv'
 import { recordText } from '#cli'
-import { isHoldingKey } from '#engine'
+import { restorePolicyOf } from '#engine'
 import { isOfOneCluster } from '#meta'
 import { CryptoRandom, NodeClock, NodeDisk, readChunks, sizeOfFile } from '#runtime'
 import { markRestored } from '../cluster/data-directory.ts'
@@ -61,7 +61,7 @@ export async function restoreInto(
     // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
     keeps: (pair: KvPair) => {
       ids.take(pair)
-      return survivor !== undefined || (!isOfOneCluster(pair.key) && !isHoldingKey(pair.key))
+      return survivor !== undefined || (!isOfOneCluster(pair.key) && restorePolicyOf(pair.key) !== 'never')
     },
     openKv,
     finish: async () => {

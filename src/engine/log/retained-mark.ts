@@ -4,6 +4,8 @@
 import type { Clock, Timer } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 
+/** The control record kind of the mark. Its only item is the position. */
+export const RETAINED_MARK = 4
 /** The mark is written this often while it moves. */
 const INTERVAL_MS = 60_000
 

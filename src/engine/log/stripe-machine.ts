@@ -2,7 +2,6 @@
 // The replicated state of one log: its records, its topics and the sequences it remembers. Applying is synchronous; the store follows behind.
 
 import { assert, must } from '#base/assert'
-import { uint64Bytes } from '#base/binary/bytes'
 import { isBrokerNode } from '#base/broker-node'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,42 +10,31 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
-import { BATCH_HEADER_BYTES, RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
 import { CONFLICTING_ENTRY, type Entry, type InstalledSnapshot, type StateMachine, type StateSnapshot } from '#raft'
 import type { AppendReserve } from './append/append.ts'
 import { batchBytesOf, entryNumberOf } from './append/append-number.ts'
-import { decodeControl, isBatch } from './append/control-record.ts'
-import { ProducerTable } from './append/producer-table.ts'
-import { SequenceTable } from './append/sequence-table.ts'
-import { WriterTable } from './append/writer-table.ts'
-import { ArchiveTable } from './archived/archive-table.ts'
-import { isArchiveChange } from './archived/series.ts'
+import type { ArchiveTable } from './archived/archive-table.ts'
 import { RemovedRecords } from './care/removed-records.ts'
-import { Trim } from './care/trim.ts'
 import { CatchUp, type ReadableLog } from './read/catch-up.ts'
 import { FilterSet } from './read/filter-set.ts'
 import { KeyReads } from './read/key-reads.ts'
 import type { Unpacker } from './read/unpacker.ts'
 import { EntryChain } from './replica/entry-chain.ts'
-import { type HoldingChange, HoldingTable } from './replica/holding-table.ts'
-import {
-  installLogSnapshot,
-  LOG_SNAPSHOT_FORMAT,
-  type SnapshotContent,
-  takeLogSnapshot,
-  validateLogSnapshot,
-} from './replica/log-snapshot.ts'
+import { installLogSnapshot, LOG_SNAPSHOT_FORMAT, takeLogSnapshot, validateLogSnapshot } from './replica/log-snapshot.ts'
 import { Replacement } from './replica/replacement.ts'
+import { RETAINED_MARK } from './retained-mark.ts'
 import { fleetingLog, RetainedView } from './retained-view.ts'
+import { decodeControl, decodePositionCommand, isBatch } from './state/control-record.ts'
+import type { CommandContext, SnapshotContent, WrittenEntry } from './state/replicated-table.ts'
+import { TableSet, type Tables, type TableTypes } from './state/table-set.ts'
 import type { ChunkWriter } from './store/chunk-builder.ts'
 import { EntryBatches } from './store/entry-batches.ts'
 import type { EntryCache } from './store/entry-cache.ts'
 import { EntryRecords } from './store/entry-records.ts'
-import { encodeHolding } from './store/key-layout.ts'
 import { type BacklogBounds, StateWriter, type WriterSource } from './store/state-writer.ts'
 import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
-import type { PublisherSequence } from './store/stored-sequences.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 import { Tail, type TailBudget } from './tail.ts'
 import type { Topic } from './topic/topic.ts'
@@ -92,6 +80,8 @@ export interface StripeShare {
   /** Undefined on a node without others. */
   readonly node?: NodeId | undefined
   readonly reserve?: AppendReserve | undefined
+  /** Defaults to `TABLE_TYPES`. */
+  readonly tableTypes?: TableTypes | undefined
 }
 
 /** The store of a log that is not only in memory. */
@@ -106,14 +96,7 @@ export interface StripeStore {
 export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly log: LogId
   readonly storage: StorageType
-  readonly sequences = new SequenceTable()
-  readonly writers = new WriterTable()
-  readonly producers = new ProducerTable()
-  readonly holdings: HoldingTable
-  readonly trim = new Trim()
-  readonly archive: ArchiveTable
-  /** Topics that an operator has removed on all replicas: their records before the position go with the next round of retention. */
-  readonly doomed = new Map<string, Position>()
+  readonly tables: Tables
   readonly tail: Tail
   readonly retained: RetainedView
   readonly catchUp: CatchUp
@@ -124,12 +107,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly entries: EntryBatches | undefined
   readonly replacement = new Replacement()
   /** Where this replica finds what the log remembers beside its records; undefined for a log that is only in memory, of which there is one replica. */
-  readonly #tables: StoredLog | undefined
+  readonly #storedLog: StoredLog | undefined
   readonly #kv: StripePorts['kv']
   readonly #proposals: Proposals
   readonly #listener: CommitListener
   readonly #metrics: StripeMetrics
-  readonly #cursor = new RecordCursor()
+  readonly #tableSet: TableSet
   readonly #chain = new EntryChain()
   #appliedIndex = 0
   /** What the log remembers beside its records is as of this entry, if that is not applied yet. */
@@ -146,18 +129,19 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const { kv, clock, crash } = share.ports
     this.log = log
     this.storage = storage
-    this.holdings = new HoldingTable(share.node)
-    this.archive = new ArchiveTable(log)
     this.#kv = kv
     this.#proposals = proposals
     this.#listener = share.listener
     this.#metrics = share.metrics
     const isStored = storage !== 'memory' && share.keepsRecords
+    const mayStoreTopic = (topic: string): boolean => isStored && (this.isPartial || this.stored?.dictionary.byName(topic) !== undefined)
+    this.#tableSet = new TableSet(log, { node: share.node, isStored, mayStoreTopic }, share.tableTypes)
+    this.tables = this.#tableSet.byName
     this.tail = new Tail(share.budget, 0, !isStored)
     this.entries = isStored && storage === 'segment' ? new EntryBatches(share.entryCache) : undefined
-    this.#tables = storage === 'memory' ? undefined : new StoredLog(log, kv, storage === 'segment')
+    this.#storedLog = storage === 'memory' ? undefined : new StoredLog(log, kv, storage === 'segment')
     if (isStored) {
-      const stored = must(this.#tables, 'a log that is stored has tables')
+      const stored = must(this.#storedLog, 'a log that is stored has tables')
       const start = (): Position => this.#start
       const dictionary = new TopicDictionary()
       const records =
@@ -173,6 +157,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.retained = new RetainedView(viewed, share.meta, share.ports, (from, to) => this.#readAgain(from, to))
   }
 
+  get archive(): ArchiveTable {
+    return this.tables.archive
+  }
+
   get end(): Position {
     return this.#end
   }
@@ -184,7 +172,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Undefined while nobody has written but this node. */
   get tablesIndex(): number | undefined {
-    return this.writers.isEmpty && this.holdings.isEmpty ? undefined : this.#tablesIndex
+    return this.tables.writers.isEmpty && this.tables.holdings.isEmpty ? undefined : this.#tablesIndex
   }
 
   /** First position that retention has left. */
@@ -194,22 +182,22 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** First position that can be read from the disks, here or on another node. */
   get first(): Position {
-    return this.#tables === undefined ? this.tail.first : Math.max(this.#start, Math.min(this.trim.position, this.#end))
+    return this.#storedLog === undefined ? this.tail.first : Math.max(this.#start, Math.min(this.tables.trim.position, this.#end))
   }
 
   /** First position that can be read, archives included. */
   get oldest(): Position {
-    return Math.min(this.first, Math.max(this.archive.start, this.trim.position))
+    return Math.min(this.first, Math.max(this.archive.start, this.tables.trim.position))
   }
 
   /** What is before `heldFrom` is read from other nodes. */
   get isPartial(): boolean {
-    return this.#tables !== undefined && (this.stored === undefined || this.holdings.own !== undefined)
+    return this.#storedLog !== undefined && (this.stored === undefined || this.tables.holdings.own !== undefined)
   }
 
   /** Of a replica that is partial: all records from here on can be read here. */
   get heldFrom(): Position {
-    const { own } = this.holdings
+    const { own } = this.tables.holdings
     return own?.holding === 'filling' ? Math.min(own.from, this.tail.first) : this.tail.first
   }
 
@@ -224,22 +212,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Replaces all that is in memory by what is stored. */
   async open(): Promise<number> {
-    const loaded = await this.#tables?.load()
+    if (this.#storedLog === undefined) return 0
+    const loaded = await this.#storedLog.load()
     if (loaded === undefined) return 0
-    const { state, topics, sequences, epochs, writers, holdings, doomed, lastAppendTimeMs } = loaded
+    const { state, topics, lastAppendTimeMs } = loaded
+    this.#tableSet.load(await this.#tableSet.read(this.#storedLog))
     this.stored?.dictionary.restore(state.nextTopicId, topics)
-    this.sequences.clear()
-    for (const { publisher, sequence, position } of sequences) this.sequences.set(publisher, sequence, position)
-    for (const { publisher, epoch } of epochs) this.sequences.raiseEpoch(publisher, epoch)
-    this.writers.restore(writers)
-    this.producers.restore(loaded.producers)
-    this.holdings.restore(holdings)
-    this.trim.position = loaded.trim
-    this.archive.restore(loaded.archive)
-    this.doomed.clear()
-    for (const [topic, end] of doomed) this.doomed.set(topic, end)
     this.#lastAppendTimeMs = lastAppendTimeMs
-    this.stored?.writer.begin(state, sequences)
+    this.stored?.writer.begin(state)
     this.tail.begin(state.end)
     if (this.stored === undefined) this.tail.storedTo(Number.POSITIVE_INFINITY)
     this.retained.begin(state.retainedUpTo, state.end)
@@ -265,9 +245,9 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Only control records are forwarded: a batch gets its positions from the leader. */
   validateProposal(data: Buffer): void {
-    const control = decodeControl(data)
-    if (control.kind === 'archive' && !isArchiveChange(control.change))
-      throw new PlatformError(ERROR_CODES.dataDamaged, `log ${this.log}: a change of its archives is malformed`)
+    const record = decodeControl(data)
+    if (record.kind === RETAINED_MARK) decodePositionCommand(record)
+    else this.#tableSet.validateCommand(record)
   }
 
   async persist(): Promise<number> {
@@ -278,7 +258,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   async snapshot(to: NodeId): Promise<StateSnapshot> {
     const { log } = must(this.stored, 'a replica that leads has all records')
     await this.persist()
-    return await takeLogSnapshot(this.#kv, log, this.#contentFor(to), () => this.#appliedIndex)
+    return await takeLogSnapshot(this.#kv, log, this.#tableSet, this.#contentFor(to), () => this.#appliedIndex)
   }
 
   #contentFor(node: NodeId): SnapshotContent {
@@ -288,12 +268,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   skipsAhead(node: NodeId): boolean {
-    return isBrokerNode(node) || this.holdings.get(node)?.holding === 'newest'
+    return isBrokerNode(node) || this.tables.holdings.get(node)?.holding === 'newest'
   }
 
   validateSnapshot(snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
     this.#requireFormat(snapshot.formatVersion)
-    return validateLogSnapshot(must(this.#tables, 'a log in memory has one replica'), snapshot)
+    return validateLogSnapshot(must(this.#storedLog, 'a log in memory has one replica'), this.#tableSet, snapshot)
   }
 
   #requireFormat(formatVersion: number): void {
@@ -305,7 +285,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   async install({ index, formatVersion, chunks }: InstalledSnapshot): Promise<void> {
-    const log = must(this.#tables, 'a log in memory has one replica')
+    const log = must(this.#storedLog, 'a log in memory has one replica')
     this.#requireFormat(formatVersion)
     const toldUpTo = this.#end
     await this.replacement.replace(async () => {
@@ -340,7 +320,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Records that come are not kept. */
   #isPassing(): boolean {
-    return this.holdings.own?.holding === 'newest'
+    return this.tables.holdings.own?.holding === 'newest'
   }
 
   /** The entries before `index` hold no record that retention has left. */
@@ -357,6 +337,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   onFollower(): void {
     this.#proposals.onFollower()
     this.retained.follow(this.#end)
+  }
+
+  writeTables(entries: readonly WrittenEntry[], operations: KvOperation[]): void {
+    this.#tableSet.write(entries, operations)
   }
 
   onStored(end: Position): void {
@@ -381,11 +365,11 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const { kind, data } = entry
     const batch = kind === 'normal' && isBatch(data) ? (this.#proposals.batchOf(data) ?? RecordBatch.parse(batchBytesOf(data))) : undefined
     // A log in memory has no other replica whose history could differ.
-    if (batch?.term === entry.term && batch.basePosition !== this.#end && this.#tables !== undefined) return CONFLICTING_ENTRY
+    if (batch?.term === entry.term && batch.basePosition !== this.#end && this.#storedLog !== undefined) return CONFLICTING_ENTRY
     this.#appliedIndex = entry.index
     const reply = this.#applyContent(entry, batch)
     // While the tables are newer than the entries, a release finds other sequences than elsewhere.
-    this.#chain.endEntry(entry.index, !this.writers.isEmpty && entry.index >= this.#tablesIndex)
+    this.#chain.endEntry(entry.index, !this.tables.writers.isEmpty && entry.index >= this.#tablesIndex)
     return reply
   }
 
@@ -405,10 +389,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#end = end
     this.#chain.add(data, 0, BATCH_HEADER_BYTES)
     this.#lastAppendTimeMs = batch.appendTimeMs
-    const noted = batch.hasPacked ? this.producers.note(batch, this.stored?.log.keys) : NOTHING
-    const operations = batch.hasSequences ? this.#remember(batch) : noted
     const number = entryNumberOf(data, batch.bytes.length)
-    if (number !== undefined) this.writers.note(number, base, end)
+    const operations = this.#tableSet.applyBatch(batch, number)
     if (this.stored !== undefined) {
       const topics = this.#touch(this.stored.dictionary, batch, end - 1)
       this.tail.append(batch, base, end)
@@ -428,93 +410,28 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return topics
   }
 
-  /** Returns what is to be stored beside the sequences, which are found in the batch. */
-  #remember(batch: RecordBatch): readonly KvOperation[] {
-    const operations: KvOperation[] = []
-    const cursor = this.#cursor
-    cursor.reset(batch)
-    while (cursor.next()) {
-      const { publisher, sequence, position, epoch } = cursor
-      if (sequence >= 0) this.sequences.set(publisher, sequence, position)
-      if (epoch !== 0) this.#raiseEpoch(publisher, epoch, operations)
-    }
-    return operations
-  }
-
-  #raiseEpoch(publisher: number, epoch: number, operations: KvOperation[]): void {
-    if (!this.sequences.raiseEpoch(publisher, epoch) || this.stored === undefined) return
-    operations.push({ key: this.stored.log.keys.epoch(publisher), value: uint64Bytes(epoch) })
-  }
-
-  /** Returns the reply: whether each sequence of a release, or the topic that is removed, was known. */
   #applyControl(index: number, data: Buffer): unknown {
-    const control = decodeControl(data)
-    const operations: KvOperation[] = []
-    const released: PublisherSequence[] = []
-    let reply: readonly boolean[] | undefined
-    if (control.kind === 'release')
-      reply = control.releases.map(({ publisher, sequence, epoch }) => {
-        // The client has used the sequence again since.
-        if (this.sequences.isLate(publisher, epoch)) return false
-        this.#raiseEpoch(publisher, epoch, operations)
-        return this.#release(publisher, sequence, released)
-      })
-    else if (control.kind === 'remove') reply = [this.#doom(control.topic, operations)]
-    else if (control.kind === 'mark') this.retained.told(control.mark)
-    else if (control.kind === 'trim') this.trim.raise(control.position, this.stored?.log.keys, operations)
-    else if (control.kind === 'hold') reply = [this.#hold(index, control.change, operations)]
-    else if (control.kind === 'archive') reply = [this.archive.apply(index, control.change, operations)]
-    else if (control.kind === 'written') this.writers.note(control.written, control.written.base, control.written.end)
-    else for (const publisher of control.publishers) this.#forget(publisher, released, operations)
-    const writer = control.kind === 'written' ? control.written.node : undefined
-    this.stored?.writer.enqueue({
-      index,
-      end: this.#end,
-      batch: undefined,
-      topics: [],
-      operations,
-      released,
-      writer,
-      isCut: control.kind === 'remove' || control.kind === 'hold',
-    })
+    const record = decodeControl(data)
+    const end = this.#end
+    const isReplay = index <= this.#tablesIndex
+    const context: CommandContext = { index, end, isReplay, operations: [], deferredOperations: 0, endsChunk: false, digest: undefined }
+    const { own } = this.tables.holdings
+    let reply: unknown
+    if (record.kind === RETAINED_MARK) this.retained.told(decodePositionCommand(record))
+    else reply = this.#tableSet.applyCommand(record, context)
+    if (this.tables.holdings.own !== own) this.#onHoldingChanged(index)
+    const { operations, deferredOperations, endsChunk, digest } = context
+    this.stored?.writer.enqueue({ index, end, batch: undefined, topics: [], operations, writer: undefined, deferredOperations, endsChunk })
     this.#chain.add(data)
-    // Which topics there are is for each replica to decide.
-    if (control.kind === 'release') this.#chain.add(Buffer.from(control.releases.map((_, at) => Number(reply?.[at]))))
+    if (digest !== undefined) this.#chain.add(digest)
     return reply
   }
 
-  /** Whether it changes what is known of that replica. Those that are filling, and those that are whole, lack nothing from now on. */
-  #hold(index: number, change: HoldingChange, operations: KvOperation[]): boolean {
-    // The table is newer than the entry.
-    if (index <= this.#tablesIndex || !this.holdings.change(change, index, this.#end)) return false
-    const { node } = change
-    const partial = this.holdings.get(node)
-    if (this.stored !== undefined) operations.push({ key: this.stored.log.keys.holding(node), value: partial && encodeHolding(partial) })
-    if (partial === undefined || partial !== this.holdings.own) return true
-    this.replacement.count++
-    if (partial.holding === 'filling') this.releaseBefore(index + 1)
-    return true
-  }
-
-  #doom(topic: string, operations: KvOperation[]): boolean {
-    // One that lacks records may get some of the topic from another replica, which has not removed them yet.
-    if (this.stored === undefined || (this.stored.dictionary.byName(topic) === undefined && !this.isPartial)) return false
-    this.doomed.set(topic, this.#end)
-    operations.push({ key: this.stored.log.keys.doomed(topic), value: uint64Bytes(this.#end) })
-    return true
-  }
-
-  #forget(publisher: number, released: PublisherSequence[], operations: KvOperation[]): void {
-    for (const sequence of this.sequences.committed(publisher, this.#end)) this.#release(publisher, sequence, released)
-    if (this.sequences.forgetEpoch(publisher) && this.stored !== undefined)
-      operations.push({ key: this.stored.log.keys.epoch(publisher), value: undefined })
-  }
-
-  /** False when the sequence was not known. */
-  #release(publisher: number, sequence: number, released: PublisherSequence[]): boolean {
-    if (!this.sequences.release(publisher, sequence, this.#end)) return false
-    released.push({ publisher, sequence })
-    return true
+  /** A replica that becomes partial, or starts to backfill, discards its records. That invalidates the reads in flight. */
+  #onHoldingChanged(index: number): void {
+    const { own } = this.tables.holdings
+    if (own !== undefined) this.replacement.count++
+    if (own?.holding === 'filling') this.releaseBefore(index + 1)
   }
 
   /** Records of [from, to) for the retained view. What retention has removed was in it before. */
@@ -523,5 +440,3 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return { batches, next: Math.min(next, to) }
   }
 }
-
-const NOTHING: readonly KvOperation[] = []

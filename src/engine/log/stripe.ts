@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The proposing side of one log: gives records their positions, drops those it has already (D14), and answers when they are committed.
+
 import { assert, must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId, Position, StorageType } from '#contract/client/engine-client'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { willSequenceOf } from '#contract/record/session'
 import {
   Append,
   type AppendDone,
@@ -18,16 +21,17 @@ import {
 import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append/append-number.ts'
 import { AppendsInFlight } from './append/appends-in-flight.ts'
 import { ControlProposals } from './append/control-proposals.ts'
-import { encodeMark, encodeWritten } from './append/control-record.ts'
-import { isLateForWill } from './append/late-for-will.ts'
 import { NumberedAppends, type NumberedDone } from './append/numbered-appends.ts'
 import { ProducerAppends } from './append/producer-appends.ts'
 import { WaitingAppends } from './append/waiting-appends.ts'
-import { withoutDuplicates } from './append/without-duplicates.ts'
-import { outcomeAt, type Place } from './append/writer-table.ts'
+import { encodeArchiveChange } from './archived/archive-table.ts'
 import type { ArchiveChange } from './archived/series.ts'
-import type { PartialReplica } from './replica/holding-table.ts'
-import { RetainedMark } from './retained-mark.ts'
+import { RETAINED_MARK, RetainedMark } from './retained-mark.ts'
+import { encodePositionCommand } from './state/control-record.ts'
+import type { PartialReplica } from './state/holding-table.ts'
+import type { SequenceTable } from './state/sequence-table.ts'
+import { encodeRemove } from './state/topic-deletion-table.ts'
+import { encodeWritten, outcomeAt, type Place } from './state/writer-table.ts'
 import type { EntryReader } from './store/entry-batches.ts'
 import { type Proposals, StripeMachine, type StripePorts, type StripeShare, VOID } from './stripe-machine.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
@@ -78,14 +82,19 @@ export class Stripe implements Proposals, AppendOwner {
     const submit = (data: Buffer, waiter: ProposalWaiter): void => this.#submit(data, waiter)
     this.#control = new ControlProposals(share.ports.clock, submit, () => this.#isShared)
     this.machine = new StripeMachine(log, storage, share, this)
-    this.#numbered = new NumberedAppends(this.machine.writers)
+    this.#numbered = new NumberedAppends(this.machine.tables.writers)
     const repeated = (count: number): void => {
       share.ports.probe.reached('engine.append.producer-duplicate')
       share.metrics.duplicates.add(count)
     }
-    this.#producers = new ProducerAppends(share.ports.clock, { table: this.machine.producers, numbered: this.#numbered, submit, repeated })
+    this.#producers = new ProducerAppends(share.ports.clock, {
+      table: this.machine.tables.producers,
+      numbered: this.#numbered,
+      submit,
+      repeated,
+    })
     this.#mark = new RetainedMark(share.ports.clock, this.machine, (mark, failed) =>
-      this.#control.propose(encodeMark(mark), () => {}, failed),
+      this.#control.propose(encodePositionCommand(RETAINED_MARK, mark), () => {}, failed),
     )
   }
 
@@ -195,7 +204,7 @@ export class Stripe implements Proposals, AppendOwner {
       if ((verdict === 'next' || verdict === 'outOfOrder') && !this.#hasRoom(batch))
         this.#ports.clock.after(NO_ROOM_MS, () => done(NOT_LEADER))
       else if (verdict === 'next' && this.#mayBeReleased(number, batch)) later(done, NOT_LEADER)
-      else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.sequences)) this.#reject(batch, done, 'busy')
+      else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.tables.sequences)) this.#reject(batch, done, 'busy')
       else if (verdict === 'next') this.#appendNew(batch, this.#numbered.begin(number, done).settle, number)
       else if (typeof verdict === 'string') later(done, { kind: 'refused', reason: verdict })
       else if (verdict.kind === 'underWay') verdict.append.follow(done)
@@ -213,7 +222,7 @@ export class Stripe implements Proposals, AppendOwner {
    */
   #mayBeReleased(number: AppendNumber, batch: RecordBatch): boolean {
     if (!batch.hasSequences) return false
-    const { sequences } = this.machine
+    const { sequences } = this.machine.tables
     const cursor = this.#cursor
     cursor.reset(batch)
     while (cursor.next()) {
@@ -256,7 +265,7 @@ export class Stripe implements Proposals, AppendOwner {
   async release(publisher: number, sequence: number, epoch = 0): Promise<boolean> {
     if (this.isHeld) return false
     this.#requireOpen()
-    const isKnown = this.machine.sequences.position(publisher, sequence) !== undefined
+    const isKnown = this.machine.tables.sequences.position(publisher, sequence) !== undefined
     if (this.#leading && !isKnown) return false
     return (await this.#control.release(publisher, sequence, epoch)) || isKnown
   }
@@ -265,7 +274,7 @@ export class Stripe implements Proposals, AppendOwner {
   async forget(publishers: readonly number[]): Promise<void> {
     if (this.isHeld) return
     this.#requireOpen()
-    const known = this.#leading ? publishers.filter((publisher) => this.machine.sequences.knows(publisher)) : publishers
+    const known = this.#leading ? publishers.filter((publisher) => this.machine.tables.sequences.knows(publisher)) : publishers
     if (known.length > 0) await this.#control.forget(known)
   }
 
@@ -274,8 +283,14 @@ export class Stripe implements Proposals, AppendOwner {
    * decided, with false when the log does not know the topic. Only of a log that other nodes have replicas of.
    */
   async removeTopic(topic: string): Promise<boolean> {
+    const [isKnown] = await this.execute<[boolean]>(encodeRemove(topic))
+    return isKnown
+  }
+
+  /** Proposes a table's command, from any replica, and resolves with the table's reply. Does not retry after a leader change. */
+  async execute<Reply>(command: Buffer): Promise<Reply> {
     this.#requireOpen()
-    return await this.#control.removeTopic(topic)
+    return await new Promise((resolve, reject) => this.#control.propose(command, (reply) => resolve(reply as Reply), reject))
   }
 
   /** Gives up the records before a position on all replicas. Any replica may be asked; resolves when it holds here. */
@@ -289,7 +304,8 @@ export class Stripe implements Proposals, AppendOwner {
     this.#requireOpen()
     // Followers remove nothing after the mark: at its usual pace their disks would have to hold a minute of records beyond the last pack.
     if (change.kind === 'extend' && this.#isShared && this.#leading) this.#mark.write()
-    return await this.#control.changeArchive(change)
+    const [hasChanged] = await this.execute<[boolean]>(encodeArchiveChange(change))
+    return hasChanged
   }
 
   /** Says what the replica of a node is to keep from now on. Only where the log is led; resolves when this replica has applied it. */
@@ -301,7 +317,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** Resolves when no batch is proposed any more that these forbid. Only where the log is led: a follower may have applied a fence before the leader, which is the one to compare. */
   async fence(fences: readonly Fence[]): Promise<void> {
     this.#requireOpen(true)
-    const missing = fences.filter(({ node, boot }) => (this.machine.writers.get(node)?.boot ?? 0) < boot)
+    const missing = fences.filter(({ node, boot }) => (this.machine.tables.writers.get(node)?.boot ?? 0) < boot)
     await Promise.all(missing.map((fence) => this.#control.fence(fence, this.#term)))
   }
 
@@ -333,7 +349,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#leading = false
     this.#mark.rest()
     // The next leader gives their positions to others. What is committed after all is noted when it is applied.
-    this.machine.sequences.withdrawAll(this.machine.end)
+    this.machine.tables.sequences.withdrawAll(this.machine.end)
   }
 
   appendCommitted(append: Append, reply: unknown): void {
@@ -412,7 +428,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#ports.probe.reached('engine.append.duplicate')
     this.#metrics.duplicates.add(originals.length)
     const base = this.#assigned
-    const rest = withoutDuplicates(batch, base, this.machine.sequences)
+    const rest = withoutDuplicates(batch, base, this.machine.tables.sequences)
     this.#answerAll(rest, originals, base, done, number)
   }
 
@@ -421,7 +437,7 @@ export class Stripe implements Proposals, AppendOwner {
    * connection was sent again since: it counts as a repetition of the first record.
    */
   #claim(batch: RecordBatch): Position[] {
-    const { sequences } = this.machine
+    const { sequences } = this.machine.tables
     const cursor = this.#cursor
     const originals: Position[] = []
     let next = this.#assigned
@@ -481,7 +497,8 @@ export class Stripe implements Proposals, AppendOwner {
   #withdraw(batch: RecordBatch): void {
     const cursor = this.#cursor
     cursor.reset(batch)
-    while (cursor.next()) if (cursor.sequence >= 0) this.machine.sequences.withdraw(cursor.publisher, cursor.sequence, cursor.position)
+    while (cursor.next())
+      if (cursor.sequence >= 0) this.machine.tables.sequences.withdraw(cursor.publisher, cursor.sequence, cursor.position)
   }
 
   /** Throws notReady, stopping or notFound, and notLeader when this replica must lead and does not. Else another one is asked, if there is any. */
@@ -492,3 +509,29 @@ export class Stripe implements Proposals, AppendOwner {
 }
 
 const CLOSED_CODES = { busy: ERROR_CODES.notReady, stopping: ERROR_CODES.stopping, removed: ERROR_CODES.notFound } as const
+
+/** Whether the batch has a record that must come before a will which the log has already, committed or on its way. */
+function isLateForWill(batch: RecordBatch, cursor: RecordCursor, sequences: SequenceTable): boolean {
+  if (!batch.hasBeforeWill) return false
+  cursor.reset(batch)
+  while (cursor.next()) {
+    if ((cursor.attributes & ATTRIBUTE.beforeWill) === 0) continue
+    if (sequences.position(cursor.publisher, willSequenceOf(cursor.epoch)) !== undefined) return true
+  }
+  return false
+}
+
+/** `sequences` has the new ones of the batch at the positions that their records get from `base` on. Undefined when all records are duplicates. */
+function withoutDuplicates(batch: RecordBatch, base: Position, sequences: SequenceTable): RecordBatch | undefined {
+  const cursor = new RecordCursor()
+  const builder = new RecordBatchBuilder()
+  builder.followsPassed = batch.followsPassed
+  cursor.reset(batch)
+  while (cursor.next()) {
+    const index = builder.recordCount
+    if (cursor.sequence >= 0 && sequences.position(cursor.publisher, cursor.sequence) !== base + index) continue
+    const topic = builder.topic(must(batch.topics[cursor.topic], 'a record has a topic of its batch'))
+    builder.copy(batch, cursor, topic, cursor.position - index)
+  }
+  return builder.recordCount === 0 ? undefined : builder.build()
+}

@@ -36,7 +36,7 @@ import type { Proposer } from '../log/append/append.ts'
 import type { ScrubbedPlaces } from '../log/care/scrubber.ts'
 import type { SegmentStore } from '../log/care/segment-retention.ts'
 import type { TopicLimits } from '../log/care/topic-retention.ts'
-import type { Holding } from '../log/replica/holding-table.ts'
+import type { Holding } from '../log/state/holding-table.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { CommitListener, StripeMachine } from '../log/stripe-machine.ts'
@@ -261,7 +261,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   /** What the replica of a node has of a log; whoever leads the log knows it for certain. */
   holdingOf(log: LogId, node: NodeId): Holding {
-    return this.#table.get(log)?.machine.holdings.get(node)?.holding ?? 'whole'
+    return this.#table.get(log)?.machine.tables.holdings.get(node)?.holding ?? 'whole'
   }
 
   /** Logs of which other nodes have the older records. */

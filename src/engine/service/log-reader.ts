@@ -48,7 +48,7 @@ export class LogReader implements LogReads {
   }
 
   readFrom(machine: StripeMachine, asked: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
-    const request = asked.from < machine.trim.position ? { ...asked, from: machine.trim.position } : asked
+    const request = asked.from < machine.tables.trim.position ? { ...asked, from: machine.tables.trim.position } : asked
     const { log } = machine
     const distant = this.#distant(machine, request.from)
     const reading = distant?.read({ ...request, log }) ?? this.#readHere(machine, request)
@@ -83,7 +83,7 @@ export class LogReader implements LogReads {
 
   async fetch(log: LogId, asked: readonly Position[]): Promise<readonly RecordBatch[]> {
     const machine = this.#stripeOf(log)?.machine
-    const positions = asked.filter((position) => position >= (machine?.trim.position ?? 0))
+    const positions = asked.filter((position) => position >= (machine?.tables.trim.position ?? 0))
     try {
       if (machine === undefined) return []
       await this.#cluster?.reach(machine.log, () => machine.end, positions.at(-1) ?? 0)

@@ -23,14 +23,16 @@ export class PublisherSequences {
   }
 
   async forget(publishers: readonly number[]): Promise<void> {
-    const knowing = (await this.#logs.asked()).filter(({ machine }) => publishers.some((publisher) => machine.sequences.knows(publisher)))
+    const knowing = (await this.#logs.asked()).filter(({ machine }) =>
+      publishers.some((publisher) => machine.tables.sequences.knows(publisher)),
+    )
     await Promise.all(knowing.map((stripe) => stripe.forget(publishers)))
   }
 
   async unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {
-    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.sequences.knows(publisher))
+    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.tables.sequences.knows(publisher))
     return knowing.flatMap(({ machine }) =>
-      machine.sequences.committed(publisher, machine.end).map((sequence) => ({ sequence, log: machine.log })),
+      machine.tables.sequences.committed(publisher, machine.end).map((sequence) => ({ sequence, log: machine.log })),
     )
   }
 
@@ -43,7 +45,7 @@ export class PublisherSequences {
   }
 
   async #releaseAnywhere(publisher: number, sequence: number, epoch: number): Promise<boolean> {
-    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.sequences.position(publisher, sequence) !== undefined)
+    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.tables.sequences.position(publisher, sequence) !== undefined)
     const known = await Promise.all(knowing.map((stripe) => stripe.release(publisher, sequence, epoch)))
     return known.includes(true)
   }

@@ -60,7 +60,7 @@ export function reportLog(
     entries: { hits: machine.entries?.hits ?? 0, misses: machine.entries?.misses ?? 0 },
     tailBytes: tail.sizeBytes,
     topics: stored?.dictionary.size ?? 0,
-    sequences: machine.sequences.size,
+    sequences: machine.tables.sequences.size,
     retention,
     plans: { ...machine.catchUp.planCounts },
     scrubbedTo: upkeep.scrubber.position(log),

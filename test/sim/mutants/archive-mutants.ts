@@ -61,9 +61,9 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
-    file: 'src/engine/log/replica/log-snapshot.js',
-    from: 'new ArchiveKeys(log.log)[',
-    to: '{ table: keys.writers, all: keys.writers }[',
+    file: TABLE,
+    from: "content === 'tables' ? this.range : this.keys.all",
+    to: 'undefined',
     expected: ['lost', 'liveness', 'objects', 'time'],
     seedFirst: 28,
   },

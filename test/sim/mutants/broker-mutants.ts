@@ -132,7 +132,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     story: 'published by a takeover',
     name: 'a-message-follows-the-will-of-its-connection',
     rule: 'Q13',
-    file: 'src/engine/log/append/late-for-will.js',
+    file: 'src/engine/log/stripe.js',
     from: 'if (!batch.hasBeforeWill)',
     to: 'if (true)',
   },
@@ -216,7 +216,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     rule: 'Q3',
     file: 'src/engine/log/replica/log-snapshot.js',
     from: 'if (key.equals(keys.compaction))',
-    to: 'if (key.equals(keys.compaction) || (key.compare(keys.writers.gte) >= 0 && key.compare(keys.writers.lt) < 0))',
+    to: 'if (key.equals(keys.compaction) || isWithin(key, tables.byName.writers.range))',
   },
   {
     ...told,
@@ -226,7 +226,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/log/stripe-machine.js',
     from: 'const isVoid = batch !== undefined && batch.term !== term;',
     to: `const number = batch && entryNumberOf(data, batch.bytes.length);
-      const writer = number && this.writers.get(number.node);
+      const writer = number && this.tables.writers.get(number.node);
       const isKnown = writer !== undefined && writer.boot === number.boot && writer.places.at(-1).number >= number.number;
       const isVoid = batch !== undefined && (batch.term !== term || isKnown);`,
   },

@@ -19,7 +19,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
   {
     name: 'repeated-qos-2-publish-is-stored-again',
     rule: 'Q4 D14',
-    file: 'src/engine/log/append/sequence-table.js',
+    file: 'src/engine/log/state/sequence-table.js',
     from: 'return this.#publishers.get(publisher)?.get(sequence);',
     to: 'return undefined;',
     hunt: 'mqtt',
@@ -30,7 +30,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
   {
     name: 'released-packet-id-is-not-forgotten',
     rule: 'Q5',
-    file: 'src/engine/log/append/sequence-table.js',
+    file: 'src/engine/log/state/sequence-table.js',
     from: '        this.#remove(publisher, sequence);\n        return true;',
     to: '        return true;',
     hunt: 'mqtt',

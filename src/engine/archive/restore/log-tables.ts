@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a snapshot in an archive has of each log: its series and packs, its trim, its topics and its state, as pairs of the store. No records, and nothing about their writers:
 // sequences and producers of an hour ago would make a new cluster refuse what is new (D-952).
+
 import { readUint64 } from '#base/binary/bytes'
 import { pagesOf } from '#base/collection/kv-pages'
 import { PlatformError } from '#base/error'
@@ -10,7 +11,9 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archived/archive-keys.ts'
 import type { Pack } from '../../log/archived/pack.ts'
 import { Series, type SeriesDefinition, type SeriesProgress } from '../../log/archived/series.ts'
-import { decodeState, keysFromLog, LogKeys, logOfKey, topicNameOf } from '../../log/store/key-layout.ts'
+import { restorePolicyOf, tableRanges } from '../../log/state/table-set.ts'
+import { TrimTable } from '../../log/state/trim-table.ts'
+import { decodeState, isWithin, keysFromLog, kindOfKey, LogKeys, logOfKey, topicNameOf } from '../../log/store/key-layout.ts'
 import { parsePackName } from '../pack-name.ts'
 
 /** To catch up costs a round of heartbeats and a synced write for each log, and there may be thousands. */
@@ -31,8 +34,8 @@ export class KnownLog {
   trim: Position = 0
   nextSeries = 0
   readonly series = new Map<number, KnownSeries>()
-  /** Topics that were removed, as they are stored. */
-  readonly hidden: KvPair[] = []
+  /** Table rows that are restored unchanged. */
+  readonly rows: KvPair[] = []
   /** That had local records. */
   readonly topics: string[] = []
 
@@ -68,8 +71,9 @@ export class KnownLogs {
     const { key, value } = pair
     if (!isWithin(key, this.#range)) return
     const known = this.of(logOfKey(key))
+    if (kindOfKey(key) === TrimTable.keyKind) known.trim = readUint64(value, 0)
     if (isWithin(key, known.archiveKeys.all)) this.#takeArchived(known, pair)
-    else if (key.equals(known.keys.trim)) known.trim = readUint64(value, 0)
+    else if (restorePolicyOf(key) === 'always') known.rows.push(copyOf(pair))
     else if (key.equals(known.keys.state)) known.end = decodeState(value).end
     else if (isWithin(key, known.keys.topics)) known.topics.push(topicNameOf(key))
   }
@@ -85,7 +89,7 @@ export class KnownLogs {
     const { key, value } = pair
     const part = partOf(key)
     if (part === PART.head) known.nextSeries = parseJson<{ readonly nextSeries: number }>(value).nextSeries
-    else if (part === PART.hidden) known.hidden.push(copyOf(pair))
+    else if (part === PART.hidden) known.rows.push(copyOf(pair))
     else if (part === PART.definition) known.series.set(seriesOf(key), beginSeries(parseJson(value)))
     else if (part === PART.progress) this.#series(known, key).progress = parseJson(value)
     else if (part === PART.pack) {
@@ -112,11 +116,10 @@ export const beginSeries = (definition: SeriesDefinition): KnownSeries => ({
 /** The state is read after the packs, so its end is not before theirs. */
 async function* pairsOfLog(kv: Kv, log: LogId): AsyncGenerator<readonly KvPair[], void> {
   const keys = new LogKeys(log)
-  yield* pairsOf(kv, new ArchiveKeys(log).all)
+  for (const range of tableRanges(log, 'always')) yield* pairsOf(kv, range)
   yield* pairsOf(kv, keys.topics)
-  const wanted = [keys.trim, keys.state]
-  const values = await kv.getMany(wanted)
-  yield values.flatMap((value, at) => (value === undefined ? [] : [{ key: wanted[at] as Buffer, value }]))
+  const state = await kv.get(keys.state)
+  if (state !== undefined) yield [{ key: keys.state, value: state }]
 }
 
 async function* pairsOf(kv: Kv, range: KvRange): AsyncGenerator<readonly KvPair[], void> {
@@ -127,8 +130,6 @@ async function* pairsOf(kv: Kv, range: KvRange): AsyncGenerator<readonly KvPair[
     await view.close()
   }
 }
-
-const isWithin = (key: Buffer, { gte, lt }: KvRange): boolean => key.compare(gte) >= 0 && key.compare(lt) < 0
 
 /** A pair that is read is a view of a whole part of the snapshot. */
 const copyOf = ({ key, value }: KvPair): KvPair => ({ key: Buffer.from(key), value: Buffer.from(value) })

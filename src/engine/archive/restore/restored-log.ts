@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A log of a new cluster: it has no local records, begins behind every position that is known to have been used, and lists the packs of the old one.
 
-import { uint64Bytes } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { putJson } from '../../log/archived/archive-keys.ts'
@@ -56,16 +55,15 @@ export class RestoredLog {
 
   /** All that the store has of it. */
   *pages(): Generator<readonly KvPair[], void> {
-    const { keys, archiveKeys, series, trim, hidden } = this.#known
+    const { keys, archiveKeys, series, rows } = this.#known
     const { end } = this
     const marks = { topicsSavedUpTo: end, retainedUpTo: end, missedBefore: end }
     yield [
       { key: keys.state, value: encodeState({ appliedIndex: RESTORED_INDEX, end, start: end, nextTopicId: 0, storedBytes: 0, ...marks }) },
     ]
-    if (trim > 0) yield [{ key: keys.trim, value: uint64Bytes(trim) }]
     const nextSeries = Math.max(this.#known.nextSeries, ...[...series.keys()].map((id) => id + 1))
     if (nextSeries > 0) yield [putJson(archiveKeys.head, { index: 0, nextSeries })]
-    yield* inPages(hidden)
+    yield* inPages(rows)
     for (const [id, one] of series) {
       const progress = this.#progressOf(id, one)
       if (!progress.isOpen && progress.packs === 0) continue

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // One log as a sole survivor has it: its stored state and the Raft entries that were not applied yet. No engine runs meanwhile.
+
 import type { Kv } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
 import { batchBytesOf } from '../../log/append/append-number.ts'
-import { decodeControl, isBatch } from '../../log/append/control-record.ts'
-import { HoldingTable } from '../../log/replica/holding-table.ts'
+import { decodeControl, isBatch } from '../../log/state/control-record.ts'
+import { HoldingTable } from '../../log/state/holding-table.ts'
+import { tableRanges } from '../../log/state/table-set.ts'
 import { removeStoredLog } from '../../log/store/log-removal.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
 import { KnownLogs, logTablePairs } from './log-tables.ts'
@@ -26,7 +28,7 @@ export class SurvivingLog {
   constructor(kv: Kv, log: LogId, isSegment: boolean, survivor: NodeId) {
     this.#kv = kv
     this.#stored = new StoredLog(log, kv, isSegment)
-    this.#holdings = new HoldingTable(survivor)
+    this.#holdings = new HoldingTable(log, { node: survivor })
   }
 
   /** The survivor relied on other nodes for the records. */
@@ -38,8 +40,8 @@ export class SurvivingLog {
   async open(): Promise<number> {
     const loaded = await this.#stored.load()
     if (loaded === undefined) return 0
-    const { state, holdings, lastAppendTimeMs } = loaded
-    this.#holdings.restore(holdings)
+    const { state, lastAppendTimeMs } = loaded
+    this.#holdings.load(await this.#stored.rowsOf(this.#holdings))
     this.#tablesIndex = state.tablesIndex ?? 0
     this.end = state.end
     this.newestMs = lastAppendTimeMs
@@ -57,18 +59,18 @@ export class SurvivingLog {
         this.newestMs = batch.appendTimeMs
       } else {
         const control = decodeControl(data)
-        if (control.kind === 'hold' && index > this.#tablesIndex) this.#holdings.change(control.change, index, this.end)
+        if (HoldingTable.commandKinds.includes(control.kind) && index > this.#tablesIndex)
+          this.#holdings.change(this.#holdings.decodeCommand(control), index, this.end)
       }
     }
   }
 
   /** Keeps the log, as the only replica. */
   async keep(): Promise<void> {
-    const others = await this.#kv.scan(this.#stored.keys.holdings)
-    await this.#kv.write(
-      others.map(({ key }) => ({ key, value: undefined })),
-      { sync: false },
-    )
+    for (const range of tableRanges(this.#stored.log, 'never')) {
+      const deletions = (await this.#kv.scan(range)).map(({ key }) => ({ key, value: undefined }))
+      await this.#kv.write(deletions, { sync: false })
+    }
   }
 
   /** Replaces the state by that of an empty log which continues at `end` and still lists its archived packs. */

@@ -14,9 +14,9 @@ const HELD_PACKS = 8
 const POSITIONS_MAX = 2 ** 30
 
 /** The position before which earlier series have the records of a topic, or an operator has removed them; Infinity for a topic that the series does not take. */
-export function packedBefore({ archive, doomed }: StripeMachine, series: Series, topic: string): Position {
+export function packedBefore({ archive, tables }: StripeMachine, series: Series, topic: string): Position {
   if (!series.selection.takes(topic)) return Number.POSITIVE_INFINITY
-  let before = doomed.get(topic) ?? 0
+  let before = tables.topicDeletions.pending.get(topic) ?? 0
   for (const earlier of archive.series)
     if (earlier.id < series.id && earlier.from <= series.from && earlier.progress.end > before && earlier.selection.takes(topic))
       before = earlier.progress.end

@@ -77,8 +77,8 @@ export class Packing {
   look(fullNodes: readonly NodeId[]): void {
     const current = new Set<Series>()
     for (const stripe of this.#context.logs.all) {
-      const { archive, holdings, tail } = stripe.machine
-      const isPressed = fullNodes.some((node) => holdings.get(node)?.holding !== 'newest')
+      const { archive, tables, tail } = stripe.machine
+      const isPressed = fullNodes.some((node) => tables.holdings.get(node)?.holding !== 'newest')
       archive.holdsAppends = isPressed && archive.series.some((series) => this.#isOverdue(stripe, series))
       if (!stripe.leading) continue
       for (const series of archive.series) {

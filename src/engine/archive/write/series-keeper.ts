@@ -94,7 +94,7 @@ export class SeriesKeeper {
     const { revision, start } = series.progress
     const known = this.#expiries.get(series)
     const ageMs = known?.plan === plan ? known.ageMs : plan.longestAgeMs(series.selection, series.archive)
-    const isExpired = ({ to, newestMs }: Pack): boolean => to <= machine.trim.position || newestMs < clock.realtime() - ageMs
+    const isExpired = ({ to, newestMs }: Pack): boolean => to <= machine.tables.trim.position || newestMs < clock.realtime() - ageMs
     if (known?.plan === plan && known.revision === revision && !isExpired(known.oldest)) return
     const list = new PackList(kv, machine)
     await list.upToDate()

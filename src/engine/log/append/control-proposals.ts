@@ -1,23 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Proposes the control records of one log. They set values and never add to them, so any replica may propose them, and twice does no harm.
+
 import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
-import type { ArchiveChange } from '../archived/series.ts'
-import type { HoldingChange } from '../replica/holding-table.ts'
+import { encodeHold, type HoldingChange } from '../state/holding-table.ts'
+import { encodeForget, encodeRelease, type Release } from '../state/sequence-table.ts'
+import { encodeTrim } from '../state/trim-table.ts'
+import { encodeFence } from '../state/writer-table.ts'
 import type { ProposalWaiter } from './append.ts'
 import type { Fence } from './append-number.ts'
-import {
-  encodeArchiveChange,
-  encodeFence,
-  encodeForget,
-  encodeHold,
-  encodeRelease,
-  encodeRemove,
-  encodeTrim,
-  type Release,
-} from './control-record.ts'
 
 interface WaitingRelease extends Release {
   readonly resolve: (known: boolean) => void
@@ -59,13 +52,6 @@ export class ControlProposals {
     return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeTrim(position), () => resolve(), reject))
   }
 
-  /** Resolves once it is committed, with whether the log knew the topic. */
-  removeTopic(topic: string): Promise<boolean> {
-    return new Promise((resolve, reject) =>
-      this.propose(encodeRemove(topic), (reply) => resolve((reply as readonly boolean[])[0] === true), reject),
-    )
-  }
-
   /** Resolves once it is committed, with whether it has changed anything. `term`: only in this one; without it, whoever leads decides. */
   hold(change: HoldingChange, term?: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
@@ -77,13 +63,6 @@ export class ControlProposals {
   /** Resolves once it is committed in this term, and applied here. */
   fence(fence: Fence, term: number): Promise<void> {
     return new Promise((resolve, reject) => this.#submit(encodeFence(fence), { committed: () => resolve(), failed: reject, term }))
-  }
-
-  /** Resolves once it is committed, with whether it has changed anything. */
-  changeArchive(change: ArchiveChange): Promise<boolean> {
-    return new Promise((resolve, reject) =>
-      this.propose(encodeArchiveChange(change), (reply) => resolve((reply as readonly boolean[])[0] === true), reject),
-    )
   }
 
   /** `committed` is given the reply of the state machine. */

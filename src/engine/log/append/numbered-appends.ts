@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The leader's side of numbered appends: compares each number with what the log remembers and with what is under way, before anything is proposed.
+
+import type { WriterTable, WrittenPlace } from '../state/writer-table.ts'
 import type { AppendNumber, NumberedOutcome } from './append-number.ts'
-import type { WriterTable, WrittenPlace } from './writer-table.ts'
 
 export type NumberedDone = (outcome: NumberedOutcome) => void
 

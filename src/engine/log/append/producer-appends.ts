@@ -4,13 +4,12 @@ import type { Clock } from '#base/port/clock'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { type PackedFields, sequenceAfter } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { type ProducedBatch, type ProducerTable, producerFieldsOf } from '../state/producer-table.ts'
+import { encodeWritten, outcomeAt, type Place, placeOfRejection } from '../state/writer-table.ts'
 import { type Append, later, type ProposalWaiter } from './append.ts'
 import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
-import { encodeWritten } from './control-record.ts'
 import { MissingBatches } from './missing-batches.ts'
 import type { NumberedAppends, NumberedDone } from './numbered-appends.ts'
-import { type ProducedBatch, type ProducerTable, producerFieldsOf } from './producer-table.ts'
-import { outcomeAt, type Place, placeOfRejection } from './writer-table.ts'
 
 /** The log that is led. */
 export interface ProducersLog {

@@ -11,9 +11,9 @@
 import { prefixEnd, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { damaged, keysOfLog, LOG_PREFIX_BYTES } from '../store/key-layout.ts'
+import { damaged, keysOfKind, LOG_PREFIX_BYTES } from '../store/key-layout.ts'
 
-const KIND = 0x61
+export const ARCHIVE_KEY_KIND = 'a'
 export const PART = { head: 0, definition: 1, progress: 2, hidden: 3, own: 4, pack: 5 } as const
 const PREFIX_BYTES = LOG_PREFIX_BYTES + 2
 
@@ -21,7 +21,7 @@ export class ArchiveKeys {
   readonly #prefix: Buffer
 
   constructor(log: LogId) {
-    this.#prefix = Buffer.concat([keysOfLog(log).gte, Buffer.of(KIND)])
+    this.#prefix = keysOfKind(log, ARCHIVE_KEY_KIND).gte
   }
 
   get head(): Buffer {

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted`, `holdsAppends` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
-import type { KvOperation, KvPair } from '#base/port/kv'
+
+import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { FilterSet } from '../read/filter-set.ts'
+import { type ControlRecord, corruptEntry, encodeControl } from '../state/control-record.ts'
+import type { CommandContext, ReplicatedTable, SnapshotContent } from '../state/replicated-table.ts'
 import { damaged } from '../store/key-layout.ts'
-import { ArchiveKeys, hiddenTopicOf, PART, parseJson, partOf, putJson, seriesOf } from './archive-keys.ts'
+import { ARCHIVE_KEY_KIND, ArchiveKeys, hiddenTopicOf, PART, parseJson, partOf, putJson, seriesOf } from './archive-keys.ts'
 import type { Selection } from './selection.ts'
-import { type ArchiveChange, Series, type SeriesDefinition, type SeriesProgress } from './series.ts'
+import { type ArchiveChange, isArchiveChange, Series, type SeriesDefinition, type SeriesProgress } from './series.ts'
 
 type Change<Kind> = Extract<ArchiveChange, { readonly kind: Kind }>
 
@@ -20,7 +23,15 @@ interface Own {
   readonly confirmed: readonly (readonly [number, Position])[]
 }
 
-export class ArchiveTable {
+const ARCHIVE_CHANGE = 9
+
+export const encodeArchiveChange = (change: ArchiveChange): Buffer => encodeControl(ARCHIVE_CHANGE, Buffer.from(JSON.stringify(change)))
+
+export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
+  static readonly keyKind = ARCHIVE_KEY_KIND
+  static readonly commandKinds = [ARCHIVE_CHANGE]
+  static readonly restore = 'always'
+  readonly range: KvRange
   readonly keys: ArchiveKeys
   /** By archive, what the settings of this node send there. Until each has an open series with that selection, no record goes. */
   wanted: ReadonlyMap<string, Selection> = new Map()
@@ -33,6 +44,7 @@ export class ArchiveTable {
 
   constructor(log: LogId) {
     this.keys = new ArchiveKeys(log)
+    this.range = this.keys.table
   }
 
   /** By id. Another array whenever one comes or goes. */
@@ -116,8 +128,13 @@ export class ArchiveTable {
     return this.#saveOwn()
   }
 
-  /** Replaces the table by the pairs of `keys.table`, in their order. Throws dataDamaged. */
-  restore(pairs: readonly KvPair[]): void {
+  /** Checks only the syntax: `load` interprets each row in the context of the earlier ones. */
+  decodeRow(pair: KvPair): KvPair {
+    parseJson(pair.value)
+    return pair
+  }
+
+  load(pairs: readonly KvPair[]): void {
     const all = new Map<number, Series>()
     this.#hidden.clear()
     this.#head = { index: 0, nextSeries: 0 }
@@ -135,6 +152,21 @@ export class ArchiveTable {
       }
     }
     this.#series = [...all.values()]
+  }
+
+  /** Broker nodes do not read archives, so they get no pack lists. */
+  snapshotRange(content: SnapshotContent): KvRange {
+    return content === 'tables' ? this.range : this.keys.all
+  }
+
+  decodeCommand({ items }: ControlRecord, isForwarded: boolean): ArchiveChange {
+    const change = parseJson<ArchiveChange>(items)
+    if (isForwarded && !isArchiveChange(change)) throw corruptEntry('malformed archive change')
+    return change
+  }
+
+  applyCommand(change: ArchiveChange, { index, operations }: CommandContext): readonly [boolean] {
+    return [this.apply(index, change, operations)]
   }
 
   /** Applies the entry of this index, and adds what is to be stored to `operations`. False when it changes nothing. */

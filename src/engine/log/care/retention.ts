@@ -58,7 +58,7 @@ export class Retention {
     this.#beginAnew()
     const { start, neededFrom } = this.#machine
     // One that is filling lacks what lies between the records it has.
-    if (this.#machine.holdings.own?.holding !== 'filling') {
+    if (this.#machine.tables.holdings.own?.holding !== 'filling') {
       await this.#removeAll(nowMs, stopped, through)
       await this.#sweepKeys(stopped)
     }
@@ -123,7 +123,7 @@ export class Retention {
   }
 
   get #givesUpAll(): boolean {
-    return this.#machine.holdings.own?.holding === 'newest'
+    return this.#machine.tables.holdings.own?.holding === 'newest'
   }
 
   /** Nothing is removed that the retained view or an archive may still lack, nor anything that is not in the store. */

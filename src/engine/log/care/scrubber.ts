@@ -281,7 +281,7 @@ export class Scrubber {
     const { keys } = must(stored, 'only stored logs are scrubbed').log
     let bytes = 0
     const damaged: Buffer[] = []
-    for (const range of machine.entries === undefined ? [keys.allChunks, keys.producers, keys.afterRuns] : [keys.all]) {
+    for (const range of machine.entries === undefined ? keys.aroundRuns : [keys.fromState]) {
       const found = await this.#verify(range)
       bytes += found.bytes
       damaged.push(...found.damaged)

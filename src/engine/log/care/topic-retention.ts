@@ -47,7 +47,7 @@ export class TopicRetention {
 
   async #run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
     if (this.#machine.isPartial) {
-      for (const topic of this.#machine.doomed.keys()) this.#forgetName(topic)
+      for (const topic of this.#machine.tables.topicDeletions.pending.keys()) this.#forgetName(topic)
       return
     }
     const { count } = this.#machine.replacement
@@ -58,7 +58,7 @@ export class TopicRetention {
       this.#ledgers = new Map()
       this.#countedTo = 0
     }
-    for (const topic of [...this.#machine.doomed.keys()]) if (!stopped()) await this.#removeTopic(topic)
+    for (const topic of [...this.#machine.tables.topicDeletions.pending.keys()]) if (!stopped()) await this.#removeTopic(topic)
     // One pass for each age, however many tables name it.
     const agesMs = new Set(limits.items.map(({ maxAgeMs }) => maxAgeMs))
     for (const maxAgeMs of agesMs) if (maxAgeMs > 0) await this.#removeOld(maxAgeMs, nowMs - maxAgeMs, stopped)
@@ -74,10 +74,9 @@ export class TopicRetention {
   }
 
   async #removeTopic(name: string): Promise<boolean> {
-    const { doomed } = this.#machine
     if (this.#machine.isPartial) return this.#forgetName(name)
     const topic = this.#store.dictionary.byName(name)
-    const doomedTo = doomed.get(name)
+    const doomedTo = this.#machine.tables.topicDeletions.pending.get(name)
     if (topic === undefined) {
       this.#forgetDoomed(name, doomedTo)
       return false
@@ -105,7 +104,7 @@ export class TopicRetention {
   /** Of a replica that is partial: its records are with others. That the topic is removed stays known until all records are here. False when it is not known, or has come again. */
   #forgetName(name: string): boolean {
     const topic = this.#store.dictionary.byName(name)
-    if (topic === undefined || topic.last >= (this.#machine.doomed.get(name) ?? 0)) return false
+    if (topic === undefined || topic.last >= (this.#machine.tables.topicDeletions.pending.get(name) ?? 0)) return false
     this.#store.dictionary.remove(topic)
     this.#store.writer.add([{ key: this.#store.log.keys.topic(name), value: undefined }], 0)
     return true
@@ -113,9 +112,8 @@ export class TopicRetention {
 
   /** Unless the topic was removed once more meanwhile. */
   #forgetDoomed(name: string, end: Position | undefined): void {
-    if (end === undefined || this.#machine.doomed.get(name) !== end) return
-    this.#machine.doomed.delete(name)
-    this.#store.writer.add([{ key: this.#store.log.keys.doomed(name), value: undefined }], 0)
+    if (end === undefined || this.#machine.tables.topicDeletions.pending.get(name) !== end) return
+    this.#store.writer.add([this.#machine.tables.topicDeletions.complete(name)], 0)
   }
 
   async #removeOld(maxAgeMs: number, olderThanMs: number, stopped: () => boolean): Promise<void> {

@@ -8,13 +8,13 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../read/filter-set.ts'
 import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
+import type { PartialReplica } from '../state/holding-table.ts'
 import { ChunkBuilder } from '../store/chunk-builder.ts'
 import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRecordKey, removalOf } from '../store/key-layout.ts'
 import { addRecordKeys } from '../store/record-keys.ts'
 import { encodeHeld } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from '../topic/topic.ts'
-import type { PartialReplica } from './holding-table.ts'
 
 const PAGE_BYTES = 1024 * 1024
 /** Where these records were in the Raft log is not known here. They are older than all that are in it. */
@@ -69,7 +69,7 @@ export class Filling {
   }
 
   get #order(): PartialReplica | undefined {
-    const { own } = this.#machine.holdings
+    const { own } = this.#machine.tables.holdings
     return own?.holding === 'filling' ? own : undefined
   }
 

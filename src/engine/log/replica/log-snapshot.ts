@@ -6,23 +6,20 @@
 // beside its records, as of now. To apply older entries to newer tables leads to the same tables, as entries set values and never add to them.
 
 import { must } from '#base/assert'
-import { prefixEnd } from '#base/binary/bytes'
 import { pagesOf } from '#base/collection/kv-pages'
-import type { Kv, KvIterator, KvPair, KvRange } from '#base/port/kv'
+import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { encodePairs, type InstalledSnapshot, installPairs, type StateSnapshot, type StoredPairs, validatePairs } from '#raft'
-import { decodeProducer } from '../append/producer-table.ts'
-import { ArchiveKeys, parseJson } from '../archived/archive-keys.ts'
+import type { SnapshotContent } from '../state/replicated-table.ts'
+import type { TableSet } from '../state/table-set.ts'
 import {
-  decodeHolding,
   decodeState,
   decodeTopic,
-  decodeWriter,
   encodeState,
+  isWithin,
   keysOfLog,
   LOG_PREFIX_BYTES,
   positionOfKey,
-  publisherOf,
   type StoredState,
 } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
@@ -40,30 +37,23 @@ interface Base {
   readonly movedBytes: number
 }
 
-/**
- * What a replica is given: all of the log, that of a segment log as of its first entry with records, or, without any records, what the log remembers beside them. 'names': with its topics.
- */
-export type SnapshotContent = 'everything' | 'segment' | 'tables' | 'names'
-
 /** The log has a state in the store. `applied`: index of the last entry that the replica has applied. */
-export async function takeLogSnapshot(kv: Kv, log: StoredLog, content: SnapshotContent, applied: () => number): Promise<StateSnapshot> {
+export async function takeLogSnapshot(
+  kv: Kv,
+  log: StoredLog,
+  tables: TableSet,
+  content: SnapshotContent,
+  applied: () => number,
+): Promise<StateSnapshot> {
   const base = content === 'segment' ? await baseOf(log) : undefined
   const isBare = content === 'tables' || content === 'names'
   const hasRecords = !isBare && base?.movedBytes !== 0
   const { keys } = log
   const { gte, lt } = keysOfLog(log.log)
   const main = kv.iterate({ gte: keys.state, lt })
+  const tableRanges = [...tables.snapshotRanges(content), ...(content === 'names' ? [keys.topics] : [])]
   // The index of keys comes before the state, and may be newer: what it has beyond the end is written again with its records.
-  const tables = [
-    new ArchiveKeys(log.log)[content === 'tables' ? 'table' : 'all'],
-    { gte: keys.trim, lt: prefixEnd(keys.trim) },
-    keys.writers,
-    keys.holdings,
-    keys.producers,
-    keys.sequences,
-    ...(content === 'names' ? [keys.allDoomed, keys.topics] : []),
-  ]
-  const others = (hasRecords ? [{ gte, lt: keys.state }] : tables).map((range) => kv.iterate(range))
+  const others = (hasRecords ? [{ gte, lt: keys.state }] : tableRanges).map((range) => kv.iterate(range))
   const tablesIndex = applied()
   const close = async (): Promise<void> => {
     for (const iterator of [main, ...others]) await iterator.close()
@@ -92,19 +82,13 @@ export async function installLogSnapshot(kv: Kv, log: StoredLog, chunks: AsyncIt
 }
 
 /** Passes the chunks on, and decodes the state and the tables that `StoredLog.load` is going to read. Throws dataDamaged or dataVersion. */
-export function validateLogSnapshot(log: StoredLog, snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
-  const { keys } = log
-  const decoders: readonly (readonly [KvRange, (key: Buffer, value: Buffer) => unknown])[] = [
-    [keys.topics, (_key, value) => decodeTopic(value)],
-    [keys.writers, decodeWriter],
-    [keys.producers, (key, value) => decodeProducer(publisherOf(key), value)],
-    [keys.holdings, decodeHolding],
-    [new ArchiveKeys(log.log).table, (_key, value) => parseJson(value)],
-  ]
+export function validateLogSnapshot(log: StoredLog, tables: TableSet, snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
+  const { topics } = log.keys
   return validatePairs(pairsOf(log), snapshot, {
     indexOf: (record) => decodeState(record).appliedIndex,
-    validate: ({ key, value }) => {
-      for (const [{ gte, lt }, decode] of decoders) if (key.compare(gte) >= 0 && key.compare(lt) < 0) decode(key, value)
+    validate: (pair) => {
+      if (isWithin(pair.key, topics)) decodeTopic(pair.value)
+      else tables.validateRow(pair)
     },
   })
 }

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry, EntryPiece } from '#raft'
 import { batchBytesOf } from '../append/append-number.ts'
-import { isBatch } from '../append/control-record.ts'
+import { isBatch } from '../state/control-record.ts'
 import type { EntryCache, EntryShelf } from './entry-cache.ts'
 
 /** Committed entries of one log, each verified against the checksum with which it was written. */

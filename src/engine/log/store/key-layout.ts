@@ -1,43 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the state of a stored log lives in the key-value store, and the bytes of its values.
+// The keys and values of a log in the key-value store. Each replicated table defines a further key kind (state/table-set.ts).
 //
 //   key      := 'e' log u32 kind
-//   kind     := 'a' …                              what the log has in archives (archived/archive-keys.ts)
-//             | 'b'                                where the log begins on all replicas, once it was trimmed (trim.ts)
-//             | 'c'                                how far this replica has compacted the log (compaction/compaction-state.ts)
-//             | 'd' name                           a topic that an operator has removed: its records before a position still have to go; only in clusters
-//             | 'i' base position u64              a span of packed records, with the newest time in it (search/packed-times.ts)
-//             | 'm'                                the state itself
-//             | 'k' topic id u32 hash u32 position u64  a record with a key: `hash` is the crc32c of that
-//             | 'n' node u32                       the last numbers of a node that writes to the log; only in clusters
-//             | 'o' node u32                       a replica that has not all records; only in clusters of more engines than replicas
-//             | 'p' base position u64              a chunk: consecutive records of the log
-//             | 'q' producer u64                   the last batches of a producer (producer-table.ts)
-//             | 'r' topic id u32 base position u64 a run: the records of one topic within the chunk of that base
-//             | 's' publisher u64 sequence u32     a sequence that was not released
-//             | 's' publisher u64                  the newest epoch that the log has heard of
-//             | 't' name                           a topic
-//   state    := version u8 | applied index u64 | end u64 | start u64 | next topic id u32 | stored bytes u64 | topics saved up to u64 | retained up to u64 | missed before u64 | tables index u64 ?
-//                                                                                    the last one in version 4 only, which a log has that takes numbered batches
-//   n        := boot u64 | (number u64 base position u64 end u64)*                   by ascending number
-//   o        := holding u8 | since entry u64 | from position u64     (holding-table.ts); 1: newest, 2: filling
-//   chunk    := end u64 | append time u64 | bytes u32 | extent? | topic id u32 *      an extent in logs of type segment only
-//   extent   := first entry index u64 | entries u32                                  the highest bit of `entries`: trimmed
-//   run      := record batch                                                        rocksdb
-//             | reference                                                            segment: where in the Raft log it is (reference.ts)
-//   b, d     := position u64
-//   k        := empty
-//   sequence := position u64 | epoch u64
+//   kind     := 'c'                                     this replica's compaction progress (compaction/compaction-state.ts)
+//             | 'i' base position u64                   a span of packed records and its newest timestamp (search/packed-times.ts)
+//             | 'k' topic id u32 hash u32 position u64  a keyed record, by the crc32c of its key; the value is empty
+//             | 'm'                                     the log state
+//             | 'p' base position u64                   a chunk: consecutive records of the log
+//             | 'r' topic id u32 base position u64      a run: the records of one topic in the chunk with that base
+//             | 't' name                                a topic
+//   state    := version u8 | applied index u64 | end u64 | start u64 | next topic id u32 | stored bytes u64
+//               | topics saved up to u64 | retained up to u64 | missed before u64 | tables index u64 (version 4 only)
+//   chunk    := end u64 | append time u64 | bytes u32 | extent (segment logs only) | topic id u32 *
+//   extent   := first entry index u64 | entries u32     the highest bit of `entries` means trimmed
+//   run      := record batch                            in rocksdb logs
+//             | reference                               in segment logs: the location in the Raft log (reference.ts)
 //   topic    := id u32 | last position u64
 //
 // All integers are big-endian, so that keys sort as numbers do.
-import { prefixEnd, readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
+import { prefixEnd, readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { Writer, WrittenPlace } from '../append/writer-table.ts'
-import { HOLDINGS, type PartialReplica } from '../replica/holding-table.ts'
 
 /** Raised with each change of any value, so that a store of another version is refused at the start and not when it is read. */
 const STATE_VERSION = 3
@@ -52,29 +37,26 @@ const STATE_LENGTHS: ReadonlyMap<number, number> = new Map([
   [STATE_VERSION, STATE_BYTES],
   [STATE_CLUSTER_VERSION, STATE_CLUSTER_BYTES],
 ])
-const PLACE_BYTES = 24
 const CHUNK_HEADER_BYTES = 20
 const EXTENT_BYTES = 12
 const TRIMMED = 0x8000_0000
 /** What all keys of a log begin with. */
 export const LOG_PREFIX_BYTES = 5
-const PREFIX_BYTES = LOG_PREFIX_BYTES + 1
+/** Length of the log prefix and the key kind. */
+export const PREFIX_BYTES = LOG_PREFIX_BYTES + 1
 
 const KIND = {
-  trim: 0x62,
   compaction: 0x63,
-  doomed: 0x64,
   span: 0x69,
   recordKey: 0x6b,
   state: 0x6d,
-  writer: 0x6e,
-  holding: 0x6f,
   chunk: 0x70,
-  producer: 0x71,
   run: 0x72,
-  sequence: 0x73,
   topic: 0x74,
 } as const
+
+/** The key kinds that no table may use. */
+export const RESERVED_KEY_KINDS: readonly string[] = Object.values(KIND).map((kind) => String.fromCharCode(kind))
 
 /** What a log's state says besides its records. */
 export interface StoredState {
@@ -131,43 +113,57 @@ export const keysFromLog = (log: LogId): KvRange => ({ gte: keysOfLog(log).gte, 
 
 export const logOfKey = (key: Buffer): LogId => key.readUInt32BE(1)
 
+export function keysOfKind(log: LogId, kind: string): KvRange {
+  const code = kind.charCodeAt(0)
+  return { gte: kindPrefix(log, code), lt: kindPrefix(log, code + 1) }
+}
+
+function kindPrefix(log: LogId, kind: number): Buffer {
+  const bytes = Buffer.alloc(PREFIX_BYTES)
+  bytes.write('e', 0, 'latin1')
+  bytes.writeUInt32BE(log, 1)
+  bytes[LOG_PREFIX_BYTES] = kind
+  return bytes
+}
+
+/** Undefined for a key that belongs to no log. */
+export const kindOfKey = (key: Buffer): string | undefined =>
+  key[0] === 0x65 ? key.toString('latin1', LOG_PREFIX_BYTES, PREFIX_BYTES) : undefined
+
+export const isWithin = (key: Buffer, { gte, lt }: KvRange): boolean => key.compare(gte) >= 0 && key.compare(lt) < 0
+
+/** The key of a node's row in a table. */
+export function nodeKey({ gte }: KvRange, node: number): Buffer {
+  const key = Buffer.allocUnsafe(PREFIX_BYTES + 4)
+  gte.copy(key)
+  key.writeUInt32BE(node, PREFIX_BYTES)
+  return key
+}
+
+/** Throws dataDamaged. */
+export function nodeOfKey(key: Buffer): number {
+  if (key.length !== PREFIX_BYTES + 4) throw damaged(`the key of a node's row has ${key.length} bytes`)
+  return key.readUInt32BE(PREFIX_BYTES)
+}
+
 /** The keys of one log. */
 export class LogKeys {
   readonly state: Buffer
   readonly compaction: Buffer
-  readonly trim: Buffer
   readonly #span: Buffer
   readonly #recordKey: Buffer
-  readonly #writer: Buffer
-  readonly #holding: Buffer
-  readonly #doomed: Buffer
   readonly #chunk: Buffer
-  readonly #producer: Buffer
   readonly #run: Buffer
-  readonly #sequence: Buffer
   readonly #topic: Buffer
 
   constructor(log: LogId) {
-    const prefix = (kind: number): Buffer => {
-      const bytes = Buffer.alloc(PREFIX_BYTES)
-      bytes.write('e', 0, 'latin1')
-      bytes.writeUInt32BE(log, 1)
-      bytes[5] = kind
-      return bytes
-    }
-    this.state = prefix(KIND.state)
-    this.compaction = prefix(KIND.compaction)
-    this.trim = prefix(KIND.trim)
-    this.#span = prefix(KIND.span)
-    this.#recordKey = prefix(KIND.recordKey)
-    this.#writer = prefix(KIND.writer)
-    this.#holding = prefix(KIND.holding)
-    this.#doomed = prefix(KIND.doomed)
-    this.#chunk = prefix(KIND.chunk)
-    this.#producer = prefix(KIND.producer)
-    this.#run = prefix(KIND.run)
-    this.#sequence = prefix(KIND.sequence)
-    this.#topic = prefix(KIND.topic)
+    this.state = kindPrefix(log, KIND.state)
+    this.compaction = kindPrefix(log, KIND.compaction)
+    this.#span = kindPrefix(log, KIND.span)
+    this.#recordKey = kindPrefix(log, KIND.recordKey)
+    this.#chunk = kindPrefix(log, KIND.chunk)
+    this.#run = kindPrefix(log, KIND.run)
+    this.#topic = kindPrefix(log, KIND.topic)
   }
 
   /** `hash` is that of the key of the record at `position`. */
@@ -184,40 +180,10 @@ export class LogKeys {
     return { gte: this.#recordKey, lt: prefixEnd(this.#recordKey) }
   }
 
-  writer(node: number): Buffer {
-    const key = Buffer.allocUnsafe(PREFIX_BYTES + 4)
-    this.#writer.copy(key)
-    key.writeUInt32BE(node, PREFIX_BYTES)
-    return key
-  }
-
-  holding(node: number): Buffer {
-    const key = Buffer.allocUnsafe(PREFIX_BYTES + 4)
-    this.#holding.copy(key)
-    key.writeUInt32BE(node, PREFIX_BYTES)
-    return key
-  }
-
-  get holdings(): KvRange {
-    return { gte: this.#holding, lt: prefixEnd(this.#holding) }
-  }
-
   span(base: Position): Buffer {
     const key = this.chunk(base)
     this.#span.copy(key)
     return key
-  }
-
-  doomed(topic: string): Buffer {
-    return Buffer.concat([this.#doomed, Buffer.from(topic)])
-  }
-
-  get allDoomed(): KvRange {
-    return { gte: this.#doomed, lt: prefixEnd(this.#doomed) }
-  }
-
-  get writers(): KvRange {
-    return { gte: this.#writer, lt: prefixEnd(this.#writer) }
   }
 
   chunk(base: Position): Buffer {
@@ -227,32 +193,12 @@ export class LogKeys {
     return key
   }
 
-  producer(id: number): Buffer {
-    return Buffer.concat([this.#producer, uint64Bytes(id)])
-  }
-
-  get producers(): KvRange {
-    return { gte: this.#producer, lt: prefixEnd(this.#producer) }
-  }
-
   run(topicId: number, base: Position): Buffer {
     const key = Buffer.allocUnsafe(PREFIX_BYTES + 12)
     this.#run.copy(key)
     key.writeUInt32BE(topicId, PREFIX_BYTES)
     writeUint64(key, base, PREFIX_BYTES + 4)
     return key
-  }
-
-  sequence(publisher: number, sequence: number): Buffer {
-    const key = Buffer.allocUnsafe(PREFIX_BYTES + 12)
-    this.#sequence.copy(key)
-    writeUint64(key, publisher, PREFIX_BYTES)
-    key.writeUInt32BE(sequence, PREFIX_BYTES + 8)
-    return key
-  }
-
-  epoch(publisher: number): Buffer {
-    return this.sequence(publisher, 0).subarray(0, PREFIX_BYTES + 8)
   }
 
   topic(name: string): Buffer {
@@ -269,22 +215,17 @@ export class LogKeys {
     return { gte: this.run(topicId, from), lt: this.run(topicId, to) }
   }
 
-  /** Everything of the log. */
-  get all(): KvRange {
-    return { gte: this.state, lt: prefixEnd(this.#topic) }
+  /** The state and all keys after it. */
+  get fromState(): KvRange {
+    return { gte: this.state, lt: keysOfLog(logOfKey(this.state)).lt }
   }
 
-  get allChunks(): KvRange {
-    return this.chunks(0)
-  }
-
-  /** Sequences and topics. */
-  get afterRuns(): KvRange {
-    return { gte: this.#sequence, lt: prefixEnd(this.#topic) }
-  }
-
-  get sequences(): KvRange {
-    return { gte: this.#sequence, lt: prefixEnd(this.#sequence) }
+  /** The chunks and all keys after them, except the runs. */
+  get aroundRuns(): readonly KvRange[] {
+    return [
+      { gte: this.#chunk, lt: this.#run },
+      { gte: prefixEnd(this.#run), lt: this.fromState.lt },
+    ]
   }
 
   get topics(): KvRange {
@@ -294,9 +235,6 @@ export class LogKeys {
 
 /** Whether a key is that of a run: damage there concerns the records of one topic in one chunk, and nothing else. */
 export const isRecordKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.run
-
-/** Of what is known of a replica that has not all records. */
-export const isHoldingKey = (key: Buffer): boolean => key.length === PREFIX_BYTES + 4 && key[0] === 0x65 && key[5] === KIND.holding
 
 export const isChunkKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.chunk
 
@@ -320,11 +258,6 @@ export const chunkBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYT
 /** Base position in the key of a run. */
 export const runBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 4)
 export const topicNameOf = (key: Buffer): string => key.toString('utf8', PREFIX_BYTES)
-/** In the key of a sequence, an epoch or a producer. */
-export const publisherOf = (key: Buffer): number => readUint64(key, PREFIX_BYTES)
-/** Undefined in the key of an epoch. */
-export const sequenceOf = (key: Buffer): number | undefined =>
-  key.length === PREFIX_BYTES + 8 ? undefined : key.readUInt32BE(PREFIX_BYTES + 8)
 
 export function encodeState(state: StoredState): Buffer {
   const { tablesIndex } = state
@@ -362,47 +295,10 @@ export function decodeState(bytes: Buffer): StoredState {
   }
 }
 
-export function encodeWriter({ boot, places }: Writer): Buffer {
-  const bytes = Buffer.allocUnsafe(8 + PLACE_BYTES * places.length)
-  writeUint64(bytes, boot, 0)
-  let at = 8
-  for (const { number, base, end } of places) {
-    writeUint64(bytes, number, at)
-    writeUint64(bytes, base, at + 8)
-    writeUint64(bytes, end, at + 16)
-    at += PLACE_BYTES
-  }
-  return bytes
-}
-
 /** Throws dataDamaged. */
-export function decodeWriter(key: Buffer, value: Buffer): Writer {
-  const node = key.readUInt32BE(PREFIX_BYTES)
-  if (value.length < 8 || (value.length - 8) % PLACE_BYTES !== 0)
-    throw damaged(`what node ${node} has written last has ${value.length} bytes`)
-  const places: WrittenPlace[] = []
-  for (let at = 8; at < value.length; at += PLACE_BYTES)
-    places.push({ number: readUint64(value, at), base: readUint64(value, at + 8), end: readUint64(value, at + 16) })
-  return { node, boot: readUint64(value, 0), places }
-}
-
-const HOLDING_BYTES = 17
-
-export function encodeHolding({ holding, since, from }: PartialReplica): Buffer {
-  const bytes = Buffer.allocUnsafe(HOLDING_BYTES)
-  bytes[0] = HOLDINGS.indexOf(holding)
-  writeUint64(bytes, since, 1)
-  writeUint64(bytes, from, 9)
-  return bytes
-}
-
-/** Throws dataDamaged. */
-export function decodeHolding(key: Buffer, value: Buffer): PartialReplica {
-  const node = key.readUInt32BE(PREFIX_BYTES)
-  const holding = HOLDINGS[value[0] ?? 0]
-  if (value.length !== HOLDING_BYTES || holding === undefined || holding === 'whole')
-    throw damaged(`what the replica of node ${node} has is not to be understood`)
-  return { node, holding, since: readUint64(value, 1), from: readUint64(value, 9) }
+export function decodeUint64(value: Buffer): number {
+  if (value.length !== 8) throw damaged(`a stored integer has ${value.length} bytes`)
+  return readUint64(value, 0)
 }
 
 export function encodeChunk(end: Position, appendTimeMs: number, size: number, topicIds: readonly number[], extent?: Extent): Buffer {

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Carries what a stored log has applied into the key-value store: in order, one write at a time, each with the applied index (R8).
 // Nothing waits for it but `persist`: entries are durable in the Raft log, and readers have the tail.
+
 import { must } from '#base/assert'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { WriterTable } from '../append/writer-table.ts'
+import { RecordCursor } from '#contract/record/record-batch'
+import type { WrittenEntry } from '../state/replicated-table.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { ChunkWriter } from './chunk-builder.ts'
-import { encodeState, encodeTopic, encodeWriter, type LogKeys, type StoredState } from './key-layout.ts'
+import { encodeState, encodeTopic, type LogKeys, type StoredState } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
-import { type PublisherSequence, StoredSequences } from './stored-sequences.ts'
 
 /** This many bytes do not wait for company. */
 const FLUSH_BYTES = 256 * 1024
@@ -24,21 +24,18 @@ const PACKED_BYTES_MAX = 2048
 const TOPIC_SAVE_RUNS = 2048
 
 /** What one entry changes. */
-export interface AppliedEntry {
-  readonly index: number
+export interface AppliedEntry extends WrittenEntry {
   /** End of the log after it. */
   readonly end: Position
-  readonly batch: RecordBatch | undefined
   /** Topics of the batch, in its order. */
   readonly topics: readonly Topic[]
   readonly operations: readonly KvOperation[]
-  readonly released?: readonly PublisherSequence[]
-  /** Node whose number it has; undefined for none. */
-  readonly writer: number | undefined
+  /** How many more operations the tables may add when the entry is written. */
+  readonly deferredOperations?: number
   /** Its records are not kept here. */
   readonly isPassing?: boolean
   /** No chunk has records of before it and of after it. */
-  readonly isCut?: boolean
+  readonly endsChunk?: boolean
 }
 
 /** What is stored besides the entries themselves, as of the moment of a write. */
@@ -46,8 +43,9 @@ export interface WriterSource {
   readonly start: Position
   readonly retainedUpTo: Position
   readonly missedBefore: Position
-  readonly writers: WriterTable
   readonly tablesIndex: number | undefined
+  /** Adds the operations that the tables deferred for these entries. */
+  writeTables(entries: readonly WrittenEntry[], operations: KvOperation[]): void
   /** Everything before `end` is in the store. */
   onStored(end: Position): void
 }
@@ -75,7 +73,6 @@ export class StateWriter {
   readonly #source: WriterSource
   readonly #backlog: BacklogBounds
   readonly #cursor = new RecordCursor()
-  readonly #sequences = new StoredSequences()
   #queue: AppliedEntry[] = []
   #backlogBytes = 0
   #writing = false
@@ -127,8 +124,7 @@ export class StateWriter {
   }
 
   /** Goes on from what was stored. */
-  begin(state: StoredState, sequences: Iterable<PublisherSequence>): void {
-    this.#sequences.restore(sequences)
+  begin(state: StoredState): void {
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
     this.#appliedEnd = state.end
     this.#storedBytes = state.storedBytes
@@ -227,10 +223,8 @@ export class StateWriter {
     const operations: KvOperation[] = []
     for (const entry of entries) {
       for (const operation of entry.operations) operations.push(operation)
-      if (entry.released !== undefined) for (const { publisher, sequence } of entry.released) this.#sequences.release(publisher, sequence)
-      if (entry.isCut === true && !this.#chunk.isEmpty) this.#closeChunk(operations)
+      if (entry.endsChunk === true && !this.#chunk.isEmpty) this.#closeChunk(operations)
       if (entry.batch === undefined) continue
-      if (entry.batch.hasSequences) this.#noteSequences(entry.batch)
       if (entry.isPassing === true) {
         this.#saveNames(entry.topics, operations)
         continue
@@ -240,27 +234,8 @@ export class StateWriter {
       this.#chunk.add(entry.batch, entry.topics, entry.end, entry.index)
     }
     if (!this.#chunk.isEmpty) this.#closeChunk(operations)
-    this.#sequences.takeChanges(this.#keys, operations)
-    this.#saveWriters(entries, operations)
+    this.#source.writeTables(entries, operations)
     return operations
-  }
-
-  /** As they are in memory, which may be ahead of these entries: what is applied again then changes nothing. */
-  #saveWriters(entries: readonly AppliedEntry[], operations: KvOperation[]): void {
-    let saved: Set<number> | undefined
-    for (const { writer } of entries) {
-      if (writer === undefined || saved?.has(writer)) continue
-      saved ??= new Set()
-      saved.add(writer)
-      const known = must(this.#source.writers.get(writer), 'who has written is known')
-      operations.push({ key: this.#keys.writer(writer), value: encodeWriter(known) })
-    }
-  }
-
-  #noteSequences(batch: RecordBatch): void {
-    const cursor = this.#cursor
-    cursor.reset(batch)
-    while (cursor.next()) if (cursor.sequence >= 0) this.#sequences.set(cursor.publisher, cursor.sequence, cursor.position)
   }
 
   /** Other replicas have their records, and this one is asked which topics there are. */
@@ -308,4 +283,4 @@ export class StateWriter {
 
 /** Operations without a batch count too: they are a backlog as well. */
 const sizeOf = (entry: AppliedEntry): number =>
-  (entry.batch?.bytes.length ?? 0) + 64 * (entry.operations.length + (entry.released?.length ?? 0))
+  (entry.batch?.bytes.length ?? 0) + 64 * (entry.operations.length + (entry.deferredOperations ?? 0))

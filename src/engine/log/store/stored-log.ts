@@ -1,44 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the state, the topics and the chunks of one log from the key-value store, and its runs, each checked before it is believed (L26).
+
 import { must } from '#base/assert'
-import { readUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import type { Kv, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
-import { decodeProducer, type Producer } from '../append/producer-table.ts'
-import type { Writer } from '../append/writer-table.ts'
-import { ArchiveKeys } from '../archived/archive-keys.ts'
-import type { PartialReplica } from '../replica/holding-table.ts'
+import type { ReplicatedTable } from '../state/replicated-table.ts'
 import {
   type Chunk,
   damaged,
   decodeChunk,
-  decodeHolding,
   decodeState,
   decodeTopic,
-  decodeWriter,
   LogKeys,
-  publisherOf,
   recordKeyPositionOf,
   type StoredState,
-  sequenceOf,
   topicNameOf,
 } from './key-layout.ts'
 import { decodeReference, type Reference } from './reference.ts'
 
 const PAGE_COUNT = 1000
-
-export interface StoredSequence {
-  readonly publisher: number
-  readonly sequence: number
-  readonly position: Position
-}
-
-interface StoredEpoch {
-  readonly publisher: number
-  readonly epoch: number
-}
 
 export interface StoredTopic {
   readonly id: number
@@ -56,17 +38,6 @@ export interface RunPlace {
 export interface StoredLogState {
   readonly state: StoredState
   readonly topics: readonly StoredTopic[]
-  readonly sequences: readonly StoredSequence[]
-  readonly epochs: readonly StoredEpoch[]
-  readonly writers: readonly Writer[]
-  readonly producers: readonly Producer[]
-  readonly holdings: readonly PartialReplica[]
-  /** Topics that were removed, and the position before which their records still have to go. */
-  readonly doomed: ReadonlyMap<string, Position>
-  /** Records before it are given up on all replicas. */
-  readonly trim: Position
-  /** The pairs of its table of archives. */
-  readonly archive: readonly KvPair[]
   /** About when its last record was appended, and not later; 0 for an empty log. */
   readonly lastAppendTimeMs: number
 }
@@ -111,27 +82,14 @@ export class StoredLog {
         if (topic !== undefined) topic.last = Math.max(topic.last, chunk.end - 1)
       }
     }
-    const sequences: StoredSequence[] = []
-    const epochs: StoredEpoch[] = []
-    for await (const { key, value } of this.#pairs(this.keys.sequences)) {
-      const [publisher, sequence, stored] = [publisherOf(key), sequenceOf(key), readUint64(value, 0)]
-      if (sequence === undefined) epochs.push({ publisher, epoch: stored })
-      else sequences.push({ publisher, sequence, position: stored })
-    }
-    const writers: Writer[] = []
-    for await (const { key, value } of this.#pairs(this.keys.writers)) writers.push(decodeWriter(key, value))
-    const producers: Producer[] = []
-    for await (const { key, value } of this.#pairs(this.keys.producers)) producers.push(decodeProducer(publisherOf(key), value))
-    const holdings: PartialReplica[] = []
-    for await (const { key, value } of this.#pairs(this.keys.holdings)) holdings.push(decodeHolding(key, value))
-    const doomed = new Map<string, Position>()
-    for await (const { key, value } of this.#pairs(this.keys.allDoomed)) doomed.set(topicNameOf(key), readUint64(value, 0))
-    const trimmed = await this.#kv.get(this.keys.trim)
-    const trim = trimmed === undefined ? 0 : readUint64(trimmed, 0)
-    const archive: KvPair[] = []
-    for await (const pair of this.#pairs(new ArchiveKeys(this.log).table)) archive.push(pair)
     const lastAppendTimeMs = (await this.chunkUpTo(state.end))?.appendTimeMs ?? 0
-    return { state, topics: [...topics.values()], sequences, epochs, writers, producers, holdings, doomed, trim, archive, lastAppendTimeMs }
+    return { state, topics: [...topics.values()], lastAppendTimeMs }
+  }
+
+  async rowsOf<Row>(table: ReplicatedTable<Row>): Promise<readonly Row[]> {
+    const rows: Row[] = []
+    for await (const pair of this.#pairs(table.range)) rows.push(table.decodeRow(pair))
+    return rows
   }
 
   /** Positions in [from, to) of records of a topic whose key may be this one, ascending, at most `limit`. Some may be gone, or have another key of the same hash. */

@@ -7,7 +7,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
 import { Filling, type WholeReplica } from '../../log/replica/filling.ts'
-import type { PartialReplica } from '../../log/replica/holding-table.ts'
+import type { PartialReplica } from '../../log/state/holding-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
 
 const ROUND_MS = 1_000
@@ -61,7 +61,7 @@ export class ReplicaCare {
   /** One log after the other. */
   async #each(holding: PartialReplica['holding'], work: (stripe: Stripe, own: PartialReplica) => Promise<void>): Promise<void> {
     for (const stripe of this.#logs.all) {
-      const { own } = stripe.machine.holdings
+      const { own } = stripe.machine.tables.holdings
       if (own?.holding !== holding || this.#isStopping || stripe.machine.isAbandoned) continue
       try {
         await work(stripe, own)
@@ -81,7 +81,7 @@ export class ReplicaCare {
     if (nowMs - (this.#startsKnownMs.get(stripe) ?? 0) < START_MS) return
     this.#startsKnownMs.set(stripe, nowMs)
     const start = await this.#others.positionAt(machine.log, 0)
-    if (!this.#isStopping && machine.holdings.own?.holding === 'newest' && start > machine.start && start <= machine.end)
+    if (!this.#isStopping && machine.tables.holdings.own?.holding === 'newest' && start > machine.start && start <= machine.end)
       machine.raiseStart(start)
   }
 
@@ -93,7 +93,7 @@ export class ReplicaCare {
     this.#fillings.set(stripe, filling)
     const beganMs = this.#clock.monotonic()
     let bytes = 0
-    while (!this.#isStopping && machine.holdings.own === own && !machine.isAbandoned) {
+    while (!this.#isStopping && machine.tables.holdings.own === own && !machine.isAbandoned) {
       const step = await filling.step(this.#others)
       if (step === 'early') return
       if (step === 'whole') {

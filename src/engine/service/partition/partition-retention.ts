@@ -114,8 +114,8 @@ export class PartitionRetention implements RetentionRound {
   /** So all nodes name the same first position, also those that have no records to go by. A replica that misses it removes by its own rounds. */
   #tellStart(): void {
     const stripe = this.#stripe
-    const { oldest, trim } = stripe.machine
-    if (!stripe.leading || oldest <= trim.position) return
+    const { oldest, tables } = stripe.machine
+    if (!stripe.leading || oldest <= tables.trim.position) return
     stripe.trim(oldest).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
     })

@@ -87,7 +87,7 @@ export class Partitions implements PartitionClient {
   }
 
   producersOf(log: LogId): readonly LastProduced[] {
-    return (this.#parts.table.get(log)?.machine.producers.all() ?? []).map(({ id, epoch, appendTimeMs, batches }) => {
+    return (this.#parts.table.get(log)?.machine.tables.producers.all() ?? []).map(({ id, epoch, appendTimeMs, batches }) => {
       const { firstSequence, count } = must(batches.at(-1), 'a producer that is remembered has a batch')
       return { producer: id, epoch, sequence: (firstSequence + count - 1) % (SEQUENCE_MAX + 1), appendTimeMs }
     })
@@ -106,9 +106,9 @@ export class Partitions implements PartitionClient {
     const stripe = table.get(log)
     if (stripe === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no log ${log}`)
     assert(table.describe(log)?.partition !== undefined, 'only partitions are trimmed')
-    const { end, trim } = stripe.machine
+    const { end, tables } = stripe.machine
     if (position > end) throw new PlatformError(ERROR_CODES.offsetOutOfRange, `log ${log} ends at ${end}, before ${position}`)
-    if (position > trim.position) await stripe.trim(position)
+    if (position > tables.trim.position) await stripe.trim(position)
   }
 
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {

@@ -1,29 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
+import type { KvPair } from '#base/port/kv'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, RecordCursor } from '#contract/record/record-batch'
 import { batchBytesOf, entryNumberOf, numberedEntry } from '../../../../src/engine/log/append/append-number.ts'
-import {
-  decodeControl,
-  encodeForget,
-  encodeMark,
-  encodeRelease,
-  encodeRemove,
-  encodeWritten,
-  isBatch,
-} from '../../../../src/engine/log/append/control-record.ts'
-import {
-  decodeChunk,
-  decodeState,
-  decodeWriter,
-  encodeChunk,
-  encodeState,
-  encodeWriter,
-  LogKeys,
-} from '../../../../src/engine/log/store/key-layout.ts'
+import { RETAINED_MARK } from '../../../../src/engine/log/retained-mark.ts'
+import { decodeControl, decodePositionCommand, encodePositionCommand, isBatch } from '../../../../src/engine/log/state/control-record.ts'
+import { encodeForget, encodeRelease } from '../../../../src/engine/log/state/sequence-table.ts'
+import { encodeRemove } from '../../../../src/engine/log/state/topic-deletion-table.ts'
+import { encodeWritten } from '../../../../src/engine/log/state/writer-table.ts'
+import { decodeChunk, decodeState, encodeChunk, encodeState, LogKeys } from '../../../../src/engine/log/store/key-layout.ts'
 import { batchOf } from '../engine-node.ts'
+import { loneStripe } from './lone-stripe.ts'
+
+const { machine } = loneStripe({ storage: 'rocksdb' })
+const { sequences, writers, topicDeletions } = machine.tables
 
 test('control records come back as they were, and are not taken for batches', () => {
   const releases = [
@@ -31,9 +25,9 @@ test('control records come back as they were, and are not taken for batches', ()
     { publisher: 1, sequence: 0, epoch: 0 },
   ]
   const ofEpochs = releases.map((release, at) => ({ ...release, epoch: at * 2 ** 40 }))
-  assert.deepEqual(decodeControl(encodeRelease(releases)), { kind: 'release', releases })
-  assert.deepEqual(decodeControl(encodeRelease(ofEpochs)), { kind: 'release', releases: ofEpochs })
-  assert.deepEqual(decodeControl(encodeForget([1, 2 ** 40])), { kind: 'forget', publishers: [1, 2 ** 40] })
+  assert.deepEqual(sequences.decodeCommand(decodeControl(encodeRelease(releases))), { kind: 'release', releases })
+  assert.deepEqual(sequences.decodeCommand(decodeControl(encodeRelease(ofEpochs))), { kind: 'release', releases: ofEpochs })
+  assert.deepEqual(sequences.decodeCommand(decodeControl(encodeForget([1, 2 ** 40]))), { kind: 'forget', publishers: [1, 2 ** 40] })
   assert.equal(isBatch(encodeRelease(releases)), false)
   assert.equal(isBatch(batchOf([{ topic: 'a' }]).bytes), true)
   assert.equal(isBatch(Buffer.alloc(0)), false)
@@ -42,15 +36,15 @@ test('control records come back as they were, and are not taken for batches', ()
 test('control records that are cut, of another version or of another kind are refused', () => {
   const bytes = encodeRelease([{ publisher: 1, sequence: 2, epoch: 0 }])
   for (const length of [0, 4, 9, 10, bytes.length - 1])
-    assert.throws(() => decodeControl(bytes.subarray(0, length)), { code: ERROR_CODES.dataDamaged }, `${length} bytes`)
+    assert.throws(() => machine.validateProposal(bytes.subarray(0, length)), { code: ERROR_CODES.dataDamaged }, `${length} bytes`)
   const patched = (at: number, value: number): Buffer => {
     const copy = Buffer.from(bytes)
     copy[at] = value
     return copy
   }
-  assert.throws(() => decodeControl(patched(4, 2)), { code: ERROR_CODES.dataVersion })
-  assert.throws(() => decodeControl(patched(5, 9)), { code: ERROR_CODES.dataDamaged })
-  assert.throws(() => decodeControl(patched(9, 2)), { code: ERROR_CODES.dataDamaged })
+  assert.throws(() => machine.validateProposal(patched(4, 2)), { code: ERROR_CODES.dataVersion })
+  assert.throws(() => machine.validateProposal(patched(5, 9)), { code: ERROR_CODES.dataDamaged })
+  assert.throws(() => machine.validateProposal(patched(9, 2)), { code: ERROR_CODES.dataDamaged })
 })
 
 test('the state of a log comes back as it was; another version is refused', () => {
@@ -78,13 +72,16 @@ test('the state of a log comes back as it was; another version is refused', () =
 test('what a node has written last comes back as it was, and what is cut is refused', () => {
   const place = { number: 2 ** 50, base: 2 ** 40, end: 2 ** 40 + 3 }
   const writer = { node: 4_000_000_000, boot: 2 ** 45, places: [{ number: 1, base: 0, end: 1 }, place] }
-  const key = new LogKeys(1).writer(writer.node)
-  assert.deepEqual(decodeWriter(key, encodeWriter(writer)), writer)
-  assert.throws(() => decodeWriter(key, encodeWriter(writer).subarray(1)), { code: ERROR_CODES.dataDamaged })
+  const rows: KvPair[] = []
+  writers.load([writer])
+  writers.write([{ index: 1, batch: undefined, writer: writer.node }], rows)
+  const [{ key, value }] = rows as [KvPair]
+  assert.deepEqual(writers.decodeRow({ key, value }), writer)
+  assert.throws(() => writers.decodeRow({ key, value: value.subarray(1) }), { code: ERROR_CODES.dataDamaged })
   const written = { node: 3, boot: 2 ** 40, number: 7, base: 5, end: 6 }
-  assert.deepEqual(decodeControl(encodeWritten(written)), { kind: 'written', written })
-  assert.deepEqual(decodeControl(encodeRemove('a/ä')), { kind: 'remove', topic: 'a/ä' })
-  assert.deepEqual(decodeControl(encodeMark(2 ** 45)), { kind: 'mark', mark: 2 ** 45 })
+  assert.deepEqual(writers.decodeCommand(decodeControl(encodeWritten(written))), written)
+  assert.equal(topicDeletions.decodeCommand(decodeControl(encodeRemove('a/ä'))), 'a/ä')
+  assert.equal(decodePositionCommand(decodeControl(encodePositionCommand(RETAINED_MARK, 2 ** 45))), 2 ** 45)
 })
 
 test('an entry says behind its batch who wrote it, without a copy of a new batch', () => {

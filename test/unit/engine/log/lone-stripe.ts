@@ -25,6 +25,7 @@ export interface LoneStripeOptions {
   readonly tailBytes?: number
   /** For one of several. */
   readonly node?: number
+  readonly tableTypes?: StripeShare['tableTypes']
 }
 
 const COUNTER = { add: () => {} }
@@ -70,5 +71,6 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     backlog: { bytesMax: 1 << 24, lingerMs: 20 },
     keepsRecords: true,
     node: options.node,
+    tableTypes: options.tableTypes,
   })
 }

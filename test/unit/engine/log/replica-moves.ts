@@ -26,7 +26,7 @@ export async function fill(cluster: StripeCluster, replica: Replica, pageBytes =
   const filling = new Filling(machine)
   for (let steps = 0; ; steps++) {
     assert.ok(steps < 200, 'filling comes to an end')
-    const { own } = machine.holdings
+    const { own } = machine.tables.holdings
     assert.ok(own)
     const step = await passing(cluster, filling.step(others))
     if (step !== 'whole') continue

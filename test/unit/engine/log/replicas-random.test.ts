@@ -135,10 +135,12 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[], pro
   }
   const [first, ...others] = replicas.map(({ stripe: { machine } }) => ({
     end: machine.end,
-    writers: machine.writers.all(),
-    producers: machine.producers.all(),
+    writers: machine.tables.writers.all(),
+    producers: machine.tables.producers.all(),
     sequences: [1, 2, 3].map((node) =>
-      machine.sequences.committed(node, machine.end).map((sequence) => [sequence, machine.sequences.position(node, sequence)]),
+      machine.tables.sequences
+        .committed(node, machine.end)
+        .map((sequence) => [sequence, machine.tables.sequences.position(node, sequence)]),
     ),
   }))
   for (const other of others) assert.deepEqual(other, first)

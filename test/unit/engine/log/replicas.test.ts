@@ -30,8 +30,10 @@ async function write(cluster: StripeCluster, from: number, count: number, bytes 
 
 const tablesOf = ({ stripe: { machine } }: Replica): unknown => ({
   end: machine.end,
-  writers: machine.writers.all(),
-  sequences: machine.sequences.committed(5, machine.end).map((sequence) => [sequence, machine.sequences.position(5, sequence)]),
+  writers: machine.tables.writers.all(),
+  sequences: machine.tables.sequences
+    .committed(5, machine.end)
+    .map((sequence) => [sequence, machine.tables.sequences.position(5, sequence)]),
 })
 
 for (const storage of ['rocksdb', 'segment'] as const) {
@@ -91,7 +93,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
         await replica.retainTopics()
         const numbers = (await replica.records()).map((line) => Number.parseInt(line.split(' ')[2] as string, 10))
         assert.deepEqual(numbers, [2, 3, 5, 6, 8, 9, 10, 11, 12], `node ${replica.id}`)
-        assert.equal(replica.stripe.machine.doomed.size, 0)
+        assert.equal(replica.stripe.machine.tables.topicDeletions.pending.size, 0)
       }
     })
 
@@ -124,7 +126,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       for (const replica of cluster.replicas.values()) assert.deepEqual(await replica.records(), ['0 t first', '1 t second'])
       await (await cluster.led()).stripe.forget([5])
       await cluster.agreed()
-      for (const { stripe } of cluster.replicas.values()) assert.equal(stripe.machine.sequences.knows(5), false)
+      for (const { stripe } of cluster.replicas.values()) assert.equal(stripe.machine.tables.sequences.knows(5), false)
     })
 
     test('a new node gets what the log still has, and its tables', async () => {

@@ -217,7 +217,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       await log.group.commit()
       assert.deepEqual([late.outcome, timely.outcome], [refused('notLeader'), appended(1)])
       assert.deepEqual(await log.payloads(), ['before', 'timely'])
-      assert.equal(log.stripe.machine.sequences.size, 0)
+      assert.equal(log.stripe.machine.tables.sequences.size, 0)
       assert.deepEqual(await (await log.restart()).payloads(), ['before', 'timely'])
     })
   })

@@ -10,8 +10,8 @@ import type { Entry } from '#raft'
 import { decodeAnswers, encodeAnswers } from '../../../../../src/engine/cluster/append-wire.ts'
 import type { NumberedOutcome } from '../../../../../src/engine/log/append/append-number.ts'
 import { MISSING_MS_MAX } from '../../../../../src/engine/log/append/missing-batches.ts'
-import { PRODUCER_AGE_MS_MAX, PRODUCERS_MAX, ProducerTable } from '../../../../../src/engine/log/append/producer-table.ts'
 import { Retention } from '../../../../../src/engine/log/care/retention.ts'
+import { PRODUCER_AGE_MS_MAX, PRODUCERS_MAX, ProducerTable } from '../../../../../src/engine/log/state/producer-table.ts'
 import type { Stripe } from '../../../../../src/engine/log/stripe.ts'
 import { ManualClock, settled } from '../../engine-node.ts'
 import { ManualGroup } from '../../manual-group.ts'
@@ -140,7 +140,7 @@ for (const [where, number] of [
       await first.write(two(0, 0, 9))
       await first.clock.pass(50)
       const log = await first.restart()
-      assert.deepEqual(log.stripe.machine.producers.all(), first.stripe.machine.producers.all())
+      assert.deepEqual(log.stripe.machine.tables.producers.all(), first.stripe.machine.tables.producers.all())
       assert.deepEqual(await log.write(two(50), two(50, 0, 8)), [8, 'sequence'])
     })
   })
@@ -183,11 +183,11 @@ test('the reasons for which producers are rejected cross the wire', () => {
 })
 
 test('the table is bounded, and batches that are applied again change nothing in it', () => {
-  const table = new ProducerTable()
+  const table = new ProducerTable(0, { isStored: false })
   const note = (producer: number, base: number): void => {
     const batch = two(0, 0, producer)
     batch.stamp(base, 1, 1)
-    table.note(batch, undefined)
+    table.applyBatch(batch)
   }
   for (let producer = 1; producer <= PRODUCERS_MAX + 1; producer++) note(producer, 2 * producer)
   note(1, 2)

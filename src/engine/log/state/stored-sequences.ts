@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which sequences of a log are in the key-value store, and how that changes with the next write. Most messages of QoS 2 are released within
 // milliseconds, before that write: their sequences never reach the store.
-import { uint64Bytes } from '#base/binary/bytes'
-import type { KvOperation } from '#base/port/kv'
+import { uint64Bytes, writeUint64 } from '#base/binary/bytes'
+import type { KvOperation, KvRange } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import type { LogKeys } from './key-layout.ts'
+import { PREFIX_BYTES } from '../store/key-layout.ts'
 
 export interface PublisherSequence {
   readonly publisher: number
@@ -36,14 +36,14 @@ export class StoredSequences {
   }
 
   /** Adds what brings the store up to date. */
-  takeChanges(keys: LogKeys, operations: KvOperation[]): void {
+  takeChanges(range: KvRange, operations: KvOperation[]): void {
     if (this.#changes.size === 0) return
     for (const [publisher, changes] of this.#changes) {
       const stored = this.#storedOf(publisher)
       changes.forEach((position, sequence) => {
         if (position !== RELEASED) stored.add(sequence)
         else if (!stored.delete(sequence)) return
-        operations.push({ key: keys.sequence(publisher, sequence), value: position === RELEASED ? undefined : uint64Bytes(position) })
+        operations.push({ key: sequenceKey(range, publisher, sequence), value: position === RELEASED ? undefined : uint64Bytes(position) })
       })
       if (stored.size > 0) this.#stored.set(publisher, stored)
       else this.#stored.delete(publisher)
@@ -54,4 +54,12 @@ export class StoredSequences {
   #storedOf(publisher: number): Set<number> {
     return this.#stored.get(publisher) ?? new Set()
   }
+}
+
+export function sequenceKey({ gte }: KvRange, publisher: number, sequence: number): Buffer {
+  const key = Buffer.allocUnsafe(PREFIX_BYTES + 12)
+  gte.copy(key)
+  writeUint64(key, publisher, PREFIX_BYTES)
+  key.writeUInt32BE(sequence, PREFIX_BYTES + 8)
+  return key
 }

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { uint64Bytes } from '#base/binary/bytes'
 import type { KvOperation } from '#base/port/kv'
-import { LogKeys } from '../../../../../src/engine/log/store/key-layout.ts'
-import { type PublisherSequence, StoredSequences } from '../../../../../src/engine/log/store/stored-sequences.ts'
+import { type PublisherSequence, StoredSequences, sequenceKey } from '../../../../../src/engine/log/state/stored-sequences.ts'
+import { keysOfKind } from '../../../../../src/engine/log/store/key-layout.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 
-const keys = new LogKeys(3)
+const keys = keysOfKind(3, 's')
 
 function changesOf(sequences: StoredSequences): KvOperation[] {
   const operations: KvOperation[] = []
@@ -29,7 +29,7 @@ test('after each write the store has exactly the unreleased sequences, also over
   let sequences = new StoredSequences()
   for (let position = 0; position < 5000; position++) {
     const [publisher, sequence] = [random.range(1, 3), random.range(1, 4)]
-    const name = keys.sequence(publisher, sequence).toString('hex')
+    const name = sequenceKey(keys, publisher, sequence).toString('hex')
     if (random.chance(0.5)) {
       sequences.set(publisher, sequence, position)
       wanted.set(name, { publisher, sequence, position })

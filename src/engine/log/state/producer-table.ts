@@ -2,15 +2,17 @@
 // What a log remembers of the producers that number their packed records: the epoch and the last batches of each (D-803). Replicas that apply only take note, as the leader
 // compared before it proposed. The table follows from the batches alone, so it is the same on all replicas, and it outlives their records.
 //
-//   producer := epoch u16 | append time u64 | first open position u64 | (first sequence u32 | count u32 | base position u64)*     in the store, oldest batch first
+//   row   := 'q' producer u64 -> epoch u16 | append time u64 | first open position u64 | batch *      oldest batch first
+//   batch := first sequence u32 | count u32 | base position u64
 //
 // The first open position is kept for transactions, and is all ones while there is none.
-import { readUint64, writeUint64 } from '#base/binary/bytes'
-import type { KvOperation } from '#base/port/kv'
-import type { Position } from '#contract/client/engine-client'
+import { readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
+import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
+import type { LogId, Position } from '#contract/client/engine-client'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { damaged, type LogKeys } from '../store/key-layout.ts'
+import { damaged, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
+import type { ReplicatedTable, TableHost } from './replicated-table.ts'
 
 /** A producer has no more batches than this on their way to one log. */
 export const BATCHES_KEPT = 5
@@ -38,11 +40,21 @@ export interface Producer {
   readonly batches: readonly ProducedBatch[]
 }
 
-export class ProducerTable {
+export class ProducerTable implements ReplicatedTable<Producer> {
+  static readonly keyKind = 'q'
+  static readonly commandKinds = []
+  static readonly restore = 'withRecords'
+  readonly range: KvRange
+  readonly #isStored: boolean
   /** In the order of their last batches. */
   readonly #producers = new Map<number, Producer>()
   /** Base position of the last batch that was noted. */
   #lastBase: Position = -1
+
+  constructor(log: LogId, { isStored }: Pick<TableHost, 'isStored'>) {
+    this.range = keysOfKind(log, ProducerTable.keyKind)
+    this.#isStored = isStored
+  }
 
   get(id: number): Producer | undefined {
     return this.#producers.get(id)
@@ -52,29 +64,43 @@ export class ProducerTable {
     return [...this.#producers.values()]
   }
 
-  restore(producers: readonly Producer[]): void {
+  decodeRow({ key, value }: KvPair): Producer {
+    const id = decodeUint64(key.subarray(PREFIX_BYTES))
+    if (value.length <= HEAD_BYTES || (value.length - HEAD_BYTES) % BATCH_BYTES !== 0)
+      throw damaged(`the state of producer ${id} has ${value.length} bytes`)
+    const batches: ProducedBatch[] = []
+    for (let at = HEAD_BYTES; at < value.length; at += BATCH_BYTES)
+      batches.push({ firstSequence: value.readUInt32BE(at), count: value.readUInt32BE(at + 4), base: readUint64(value, at + 8) })
+    return { id, epoch: value.readUInt16BE(0), appendTimeMs: readUint64(value, 2), batches }
+  }
+
+  load(producers: readonly Producer[]): void {
     this.#producers.clear()
     this.#lastBase = -1
     for (const producer of producers.toSorted((a, b) => lastBaseOf(a) - lastBaseOf(b))) this.#set(producer)
   }
 
-  /** Takes note of a committed batch. Returns what changes in the store; nothing without `keys`. */
-  note(batch: RecordBatch, keys: LogKeys | undefined): readonly KvOperation[] {
+  applyBatch(batch: RecordBatch): readonly KvOperation[] | undefined {
     const fields = producerFieldsOf(batch)
+    if (fields === undefined) return undefined
     const { basePosition: base, appendTimeMs } = batch
     // After a snapshot the table may be newer than the entries that are applied.
-    if (fields === undefined || base <= this.#lastBase) return []
+    if (base <= this.#lastBase) return undefined
     const { producer: id, producerEpoch: epoch, firstSequence, count } = fields
     const known = this.#producers.get(id)
     const before = known?.epoch === epoch ? known.batches.slice(1 - BATCHES_KEPT) : []
     const producer = { id, epoch, appendTimeMs, batches: [...before, { firstSequence, count, base }] }
     this.#set(producer)
     const forgotten = this.#forget(appendTimeMs - PRODUCER_AGE_MS_MAX)
-    if (keys === undefined) return []
+    if (!this.#isStored) return undefined
     return [
-      { key: keys.producer(id), value: encodeProducer(producer) },
-      ...forgotten.map((other) => ({ key: keys.producer(other), value: undefined })),
+      { key: this.#key(id), value: encodeProducer(producer) },
+      ...forgotten.map((other) => ({ key: this.#key(other), value: undefined })),
     ]
+  }
+
+  #key(id: number): Buffer {
+    return Buffer.concat([this.range.gte, uint64Bytes(id)])
   }
 
   #set(producer: Producer): void {
@@ -120,14 +146,4 @@ function encodeProducer({ epoch, appendTimeMs, batches }: Producer): Buffer {
     at += BATCH_BYTES
   }
   return bytes
-}
-
-/** Throws dataDamaged. */
-export function decodeProducer(id: number, value: Buffer): Producer {
-  if (value.length <= HEAD_BYTES || (value.length - HEAD_BYTES) % BATCH_BYTES !== 0)
-    throw damaged(`what producer ${id} has written last has ${value.length} bytes`)
-  const batches: ProducedBatch[] = []
-  for (let at = HEAD_BYTES; at < value.length; at += BATCH_BYTES)
-    batches.push({ firstSequence: value.readUInt32BE(at), count: value.readUInt32BE(at + 4), base: readUint64(value, at + 8) })
-  return { id, epoch: value.readUInt16BE(0), appendTimeMs: readUint64(value, 2), batches }
 }

@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: Apache-2.0
+// The sequences that each publisher has used and not yet released, for exactly-once publishing (MQTT QoS 2). A sequence at or beyond the
+// log's committed end belongs to a proposal in flight: only the leader has it, and withdraws it if the proposal fails.
+//
+//   row     := 's' publisher u64 sequence u32 -> position u64
+//            | 's' publisher u64 -> epoch u64
+//   command := (publisher u64 | sequence u32)*                  release
+//            | (publisher u64 | sequence u32 | epoch u64)*      release with epochs
+//            | publisher u64 *                                  forget
+import { readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
+import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { damaged, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
+import { type ControlRecord, encodeControl, readSafeInteger, requireLength } from './control-record.ts'
+import type { CommandContext, ReplicatedTable, TableHost, WrittenEntry } from './replicated-table.ts'
+import { type PublisherSequence, StoredSequences, sequenceKey } from './stored-sequences.ts'
+
+const RELEASE = 1
+const FORGET = 2
+const RELEASE_WITH_EPOCHS = 6
+
+export interface Release extends PublisherSequence {
+  /** The epoch of the releasing connection; 0 when sessions cannot move between nodes. */
+  readonly epoch: number
+}
+
+type Row = (PublisherSequence & { readonly position: Position }) | { readonly publisher: number; readonly epoch: number }
+type Command =
+  | { readonly kind: 'release'; readonly releases: readonly Release[] }
+  | { readonly kind: 'forget'; readonly publishers: readonly number[] }
+
+export function encodeRelease(releases: readonly Release[]): Buffer {
+  const hasEpochs = releases.some(({ epoch }) => epoch !== 0)
+  const itemBytes = hasEpochs ? 20 : 12
+  const items = Buffer.allocUnsafe(releases.length * itemBytes)
+  let at = 0
+  for (const { publisher, sequence, epoch } of releases) {
+    writeUint64(items, publisher, at)
+    items.writeUInt32BE(sequence, at + 8)
+    if (hasEpochs) writeUint64(items, epoch, at + 12)
+    at += itemBytes
+  }
+  return encodeControl(hasEpochs ? RELEASE_WITH_EPOCHS : RELEASE, items, releases.length)
+}
+
+export const encodeForget = (publishers: readonly number[]): Buffer =>
+  encodeControl(FORGET, Buffer.concat(publishers.map(uint64Bytes)), publishers.length)
+
+export class SequenceTable implements ReplicatedTable<Row, Command> {
+  static readonly keyKind = 's'
+  static readonly commandKinds = [RELEASE, FORGET, RELEASE_WITH_EPOCHS]
+  static readonly restore = 'withRecords'
+  readonly range: KvRange
+  readonly #isStored: boolean
+  readonly #stored = new StoredSequences()
+  /** Applied releases that no store write has covered yet, by entry index. */
+  readonly #unwrittenReleases = new Map<number, readonly PublisherSequence[]>()
+  readonly #cursor = new RecordCursor()
+  readonly #publishers = new Map<number, Map<number, Position>>()
+  /** Of publishers that may be connected to one node after the other: the epoch of the newest connection that the log has heard of. */
+  readonly #epochs = new Map<number, number>()
+  #size = 0
+
+  constructor(log: LogId, { isStored }: Pick<TableHost, 'isStored'>) {
+    this.range = keysOfKind(log, SequenceTable.keyKind)
+    this.#isStored = isStored
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** Position of the record that carries the sequence; undefined when it is unknown. */
+  position(publisher: number, sequence: number): Position | undefined {
+    return this.#publishers.get(publisher)?.get(sequence)
+  }
+
+  knows(publisher: number): boolean {
+    return this.#publishers.has(publisher) || this.#epochs.has(publisher)
+  }
+
+  /** Whether the publisher has been heard on a later connection. Nobody waits any more for what it sent before: it has sent that again. */
+  isLate(publisher: number, epoch: number): boolean {
+    return epoch !== 0 && epoch < (this.#epochs.get(publisher) ?? 0)
+  }
+
+  set(publisher: number, sequence: number, position: Position): void {
+    let sequences = this.#publishers.get(publisher)
+    if (sequences === undefined) {
+      sequences = new Map()
+      this.#publishers.set(publisher, sequences)
+    }
+    const before = sequences.size
+    sequences.set(sequence, position)
+    this.#size += sequences.size - before
+  }
+
+  /** Takes back a proposal in flight, unless the sequence has meanwhile got another position. */
+  withdraw(publisher: number, sequence: number, position: Position): void {
+    if (this.position(publisher, sequence) === position) this.#remove(publisher, sequence)
+  }
+
+  /** Takes back everything in flight. */
+  withdrawAll(committedEnd: Position): void {
+    for (const [publisher, sequences] of this.#publishers)
+      for (const [sequence, position] of sequences) if (position >= committedEnd) this.#remove(publisher, sequence)
+  }
+
+  /** Committed sequences of a publisher, in the order of their records. */
+  committed(publisher: number, committedEnd: Position): number[] {
+    const sequences = this.#publishers.get(publisher)
+    if (sequences === undefined) return []
+    return [...sequences]
+      .filter(([, position]) => position < committedEnd)
+      .sort((a, b) => a[1] - b[1])
+      .map(([sequence]) => sequence)
+  }
+
+  decodeRow({ key, value }: KvPair): Row {
+    const isEpoch = key.length === PREFIX_BYTES + 8
+    if (!isEpoch && key.length !== PREFIX_BYTES + 12) throw damaged(`a sequence key has ${key.length} bytes`)
+    const publisher = readUint64(key, PREFIX_BYTES)
+    if (isEpoch) return { publisher, epoch: decodeUint64(value) }
+    return { publisher, sequence: key.readUInt32BE(PREFIX_BYTES + 8), position: decodeUint64(value) }
+  }
+
+  load(rows: readonly Row[]): void {
+    this.#publishers.clear()
+    this.#epochs.clear()
+    this.#size = 0
+    for (const row of rows) {
+      if ('epoch' in row) this.#epochs.set(row.publisher, row.epoch)
+      else this.set(row.publisher, row.sequence, row.position)
+    }
+    if (this.#isStored) this.#stored.restore(rows.filter((row) => 'sequence' in row))
+  }
+
+  decodeCommand({ kind, count, items }: ControlRecord): Command {
+    if (kind === FORGET) {
+      requireLength(items, count * 8)
+      return { kind: 'forget', publishers: Array.from({ length: count }, (_, at) => readSafeInteger(items, at * 8)) }
+    }
+    const hasEpochs = kind === RELEASE_WITH_EPOCHS
+    const itemBytes = hasEpochs ? 20 : 12
+    requireLength(items, count * itemBytes)
+    const releases: Release[] = []
+    for (let at = 0; at < items.length; at += itemBytes) {
+      const epoch = hasEpochs ? readSafeInteger(items, at + 12) : 0
+      releases.push({ publisher: readSafeInteger(items, at), sequence: items.readUInt32BE(at + 8), epoch })
+    }
+    return { kind: 'release', releases }
+  }
+
+  /** The reply to a release says whether each sequence was known. */
+  applyCommand(command: Command, context: CommandContext): readonly boolean[] | undefined {
+    const released: PublisherSequence[] = []
+    let reply: readonly boolean[] | undefined
+    if (command.kind === 'release') {
+      reply = command.releases.map((release) => this.#release(release, context, released))
+      context.digest = Buffer.from(reply.map(Number))
+    } else for (const publisher of command.publishers) this.#forget(publisher, context, released)
+    if (this.#isStored) this.#unwrittenReleases.set(context.index, released)
+    context.deferredOperations = released.length
+    return reply
+  }
+
+  applyBatch(batch: RecordBatch): readonly KvOperation[] | undefined {
+    if (!batch.hasSequences) return undefined
+    const operations: KvOperation[] = []
+    const cursor = this.#cursor
+    cursor.reset(batch)
+    while (cursor.next()) {
+      const { publisher, sequence, position, epoch } = cursor
+      if (sequence >= 0) this.set(publisher, sequence, position)
+      if (epoch !== 0) this.#raiseEpoch(publisher, epoch, operations)
+    }
+    return operations
+  }
+
+  /** Writes the net change of `entries`. The in-memory table cannot be used, because it includes later entries and proposals. */
+  write(entries: readonly WrittenEntry[], operations: KvOperation[]): void {
+    const cursor = this.#cursor
+    for (const { index, batch } of entries) {
+      if (batch === undefined) {
+        for (const { publisher, sequence } of this.#unwrittenReleases.get(index) ?? []) this.#stored.release(publisher, sequence)
+        this.#unwrittenReleases.delete(index)
+      } else if (batch.hasSequences) {
+        cursor.reset(batch)
+        while (cursor.next()) if (cursor.sequence >= 0) this.#stored.set(cursor.publisher, cursor.sequence, cursor.position)
+      }
+    }
+    this.#stored.takeChanges(this.range, operations)
+  }
+
+  #release(release: Release, { end, operations }: CommandContext, released: PublisherSequence[]): boolean {
+    const { publisher, sequence, epoch } = release
+    // The client may have reused the sequence on its newer connection.
+    if (this.isLate(publisher, epoch)) return false
+    this.#raiseEpoch(publisher, epoch, operations)
+    const position = this.position(publisher, sequence)
+    // A sequence in flight stays, because the release was ordered before it.
+    if (position === undefined || position >= end) return false
+    released.push(release)
+    this.#remove(publisher, sequence)
+    return true
+  }
+
+  #forget(publisher: number, { end, operations }: CommandContext, released: PublisherSequence[]): void {
+    for (const sequence of this.committed(publisher, end)) {
+      released.push({ publisher, sequence })
+      this.#remove(publisher, sequence)
+    }
+    if (this.#epochs.delete(publisher)) operations.push({ key: this.#epochKey(publisher), value: undefined })
+  }
+
+  #raiseEpoch(publisher: number, epoch: number, operations: KvOperation[]): void {
+    if (epoch <= (this.#epochs.get(publisher) ?? 0)) return
+    this.#epochs.set(publisher, epoch)
+    if (this.#isStored) operations.push({ key: this.#epochKey(publisher), value: uint64Bytes(epoch) })
+  }
+
+  #epochKey(publisher: number): Buffer {
+    return sequenceKey(this.range, publisher, 0).subarray(0, PREFIX_BYTES + 8)
+  }
+
+  #remove(publisher: number, sequence: number): void {
+    const sequences = this.#publishers.get(publisher)
+    if (sequences === undefined || !sequences.delete(sequence)) return
+    this.#size--
+    if (sequences.size === 0) this.#publishers.delete(publisher)
+  }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+// The list of replicated tables, and the dispatch of entries, store writes and snapshots to the tables of one replica.
+import { assert, must } from '#base/assert'
+import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
+import type { LogId } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { EntryNumber } from '../append/append-number.ts'
+import { ArchiveTable } from '../archived/archive-table.ts'
+import { RETAINED_MARK } from '../retained-mark.ts'
+import { isWithin, keysOfKind, kindOfKey, RESERVED_KEY_KINDS } from '../store/key-layout.ts'
+import type { StoredLog } from '../store/stored-log.ts'
+import { type ControlRecord, corruptEntry } from './control-record.ts'
+import { HoldingTable } from './holding-table.ts'
+import { ProducerTable } from './producer-table.ts'
+import type { CommandContext, ReplicatedTable, SnapshotContent, TableHost, TableType, WrittenEntry } from './replicated-table.ts'
+import { SequenceTable } from './sequence-table.ts'
+import { TopicDeletionTable } from './topic-deletion-table.ts'
+import { TrimTable } from './trim-table.ts'
+import { WriterTable } from './writer-table.ts'
+
+/** Every log has these tables. Older nodes cannot apply a new table's commands, so gate those on the cluster's program version. */
+export const TABLE_TYPES = {
+  archive: ArchiveTable,
+  trim: TrimTable,
+  writers: WriterTable,
+  holdings: HoldingTable,
+  producers: ProducerTable,
+  sequences: SequenceTable,
+  topicDeletions: TopicDeletionTable,
+}
+
+export type TableTypes = typeof TABLE_TYPES & Readonly<Record<string, TableType>>
+export type Tables = { readonly [Name in keyof typeof TABLE_TYPES]: InstanceType<(typeof TABLE_TYPES)[Name]> }
+type TableRows = ReadonlyMap<ReplicatedTable, readonly unknown[]>
+
+const ALL_TYPES: readonly TableType[] = Object.values(TABLE_TYPES)
+const NO_OPERATIONS: readonly KvOperation[] = []
+
+/** The key ranges of a log's tables that have this restore policy. */
+export const tableRanges = (log: LogId, policy: TableType['restore']): readonly KvRange[] =>
+  ALL_TYPES.filter(({ restore }) => restore === policy).map(({ keyKind }) => keysOfKind(log, keyKind))
+
+/** The restore policy of the table that owns a key of the store; undefined when no table does. */
+export function restorePolicyOf(key: Buffer): TableType['restore'] | undefined {
+  const kind = kindOfKey(key)
+  return ALL_TYPES.find(({ keyKind }) => keyKind === kind)?.restore
+}
+
+export class TableSet {
+  readonly byName: Tables
+  readonly #all: readonly ReplicatedTable[]
+  readonly #batchTables: readonly ReplicatedTable[]
+  readonly #byCommandKind = new Map<number, ReplicatedTable>()
+
+  constructor(log: LogId, host: TableHost, types: TableTypes = TABLE_TYPES) {
+    const byName: Record<string, ReplicatedTable> = {}
+    const keyKinds = new Set(RESERVED_KEY_KINDS)
+    for (const [name, Type] of Object.entries<TableType>(types)) {
+      const table = new Type(log, host)
+      byName[name] = table
+      assert(!keyKinds.has(Type.keyKind), 'each key kind has one owner')
+      keyKinds.add(Type.keyKind)
+      for (const kind of Type.commandKinds) {
+        assert(kind !== RETAINED_MARK && !this.#byCommandKind.has(kind), 'each command kind has one owner')
+        assert(table.decodeCommand !== undefined && table.applyCommand !== undefined, 'a table decodes and applies its commands')
+        this.#byCommandKind.set(kind, table)
+      }
+    }
+    this.byName = byName as Tables
+    this.#all = Object.values(byName)
+    this.#batchTables = this.#all.filter((table) => table.applyBatch !== undefined)
+  }
+
+  /** Reads the rows for `load`. The two are separate so that all tables switch to the new state in one synchronous step. */
+  async read(log: StoredLog): Promise<TableRows> {
+    const rows = new Map<ReplicatedTable, readonly unknown[]>()
+    for (const table of this.#all) rows.set(table, await log.rowsOf(table))
+    return rows
+  }
+
+  load(rows: TableRows): void {
+    for (const table of this.#all) table.load(must(rows.get(table), 'every table was read'))
+  }
+
+  applyBatch(batch: RecordBatch, number: EntryNumber | undefined): readonly KvOperation[] {
+    let operations = NO_OPERATIONS
+    for (let at = 0; at < this.#batchTables.length; at++) {
+      const added = this.#batchTables[at]?.applyBatch?.(batch, number)
+      if (added !== undefined) operations = operations.length === 0 ? added : operations.concat(added)
+    }
+    return operations
+  }
+
+  applyCommand(record: ControlRecord, context: CommandContext): unknown {
+    const table = this.#ownerOf(record)
+    return table.applyCommand?.(table.decodeCommand?.(record, false), context)
+  }
+
+  write(entries: readonly WrittenEntry[], operations: KvOperation[]): void {
+    for (const table of this.#all) table.write?.(entries, operations)
+  }
+
+  snapshotRanges(content: SnapshotContent): readonly KvRange[] {
+    return this.#all.flatMap((table) => (table.snapshotRange === undefined ? table.range : (table.snapshotRange(content) ?? [])))
+  }
+
+  /** Throws dataDamaged for a forwarded proposal that could not be applied. */
+  validateCommand(record: ControlRecord): void {
+    this.#ownerOf(record).decodeCommand?.(record, true)
+  }
+
+  /** Throws dataDamaged for a snapshot pair that its table could not decode. */
+  validateRow(pair: KvPair): void {
+    for (const table of this.#all) if (isWithin(pair.key, table.range)) table.decodeRow(pair)
+  }
+
+  #ownerOf({ kind }: ControlRecord): ReplicatedTable {
+    const table = this.#byCommandKind.get(kind)
+    if (table === undefined) throw corruptEntry(`unknown control record kind ${kind}`)
+    return table
+  }
+}
