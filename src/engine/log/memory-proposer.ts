@@ -8,14 +8,14 @@ import { soon } from '#base/pace/soon'
 import type { Entry, StateMachine } from '#raft'
 import type { ProposalWaiter, Proposer } from './append/append.ts'
 
-/** The only one: nobody else can lead. */
+/** The term never changes, because there is no other replica. */
 const TERM = 1
 
 export class MemoryProposer implements Proposer {
   readonly #machine: StateMachine
   readonly #crash: (reason: Error) => void
   readonly #lone: LoneInput | undefined
-  /** Parallel to each other. */
+  /** `#waiters[i]` waits for `#entries[i]`. */
   #entries: Entry[] = []
   #waiters: ProposalWaiter[] = []
   #proposed = 0
@@ -27,7 +27,7 @@ export class MemoryProposer implements Proposer {
     this.#lone = lone
   }
 
-  /** Once the log is connected to this. */
+  /** Call after the log is connected to this proposer. */
   lead(): void {
     this.#machine.onLeader?.(TERM)
   }

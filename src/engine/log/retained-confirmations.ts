@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every new subscription must know that the retained values before its beginning are in the metadata, which only the leader of a log can confirm. A replica sees
-// which batches have such values, so it asks once for all subscriptions, and again only after another such batch (D-468).
+// A new subscription must know that all earlier retained messages have reached the metadata, which only the log's leader can confirm.
+// A replica sees which batches contain retained messages, so it queries the leader once for all subscriptions, and again only after
+// another such batch (D-468).
 import type { Position } from '#contract/client/engine-client'
 
 /** Resolves with false when no leader has answered in time. */
@@ -9,7 +10,7 @@ export type AskLeader = (position: Position) => Promise<boolean>
 export class RetainedConfirmations {
   /** No record from here to the end of the replica is retained. */
   #retainedEnd: Position = 0
-  /** The values of all records before it are in the metadata. */
+  /** All retained messages before this position are in the metadata. */
   #confirmed: Position = 0
   #asking: { readonly position: Position; readonly answered: Promise<void> } | undefined
 
@@ -22,7 +23,7 @@ export class RetainedConfirmations {
     this.#confirmed = Math.max(this.#confirmed, position)
   }
 
-  /** Resolves when the values before `position` are confirmed, or the leader was asked in vain. `end`: of the replica. */
+  /** Resolves when the retained messages before `position` are confirmed, or the query has failed. `end` is this replica's log end. */
   async until(position: Position, end: Position, ask: AskLeader): Promise<void> {
     const wanted = position > end ? position : Math.min(position, this.#retainedEnd)
     if (wanted <= this.#confirmed) return

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Up to which position the retained values of a log are in the metadata is known to its leader alone. It tells the other replicas by an entry, now and then: they remove
-// no record after this mark, and whoever leads next writes the values again from there.
+// Only the leader knows up to which position a log's retained messages have reached the metadata. It replicates this watermark
+// periodically: followers remove no record beyond it, and the next leader resumes writing from it.
 import type { Clock, Timer } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 
@@ -17,7 +17,7 @@ export interface MarkedLog {
 export class RetainedMark {
   readonly #clock: Clock
   readonly #log: MarkedLog
-  /** Proposes an entry; `failed` is called when it will not be in the log, or may not be. */
+  /** Proposes the mark. `failed` is called unless the entry is known to be committed. */
   readonly #propose: (mark: Position, failed: () => void) => void
   #written: Position = 0
   #timer: Timer | undefined
@@ -28,7 +28,7 @@ export class RetainedMark {
     this.#propose = propose
   }
 
-  /** The log has grown, or is led anew. */
+  /** Call when the log grows or this replica becomes leader. */
   touch(): void {
     this.#timer ??= this.#clock.after(INTERVAL_MS, () => {
       this.#timer = undefined
@@ -37,7 +37,7 @@ export class RetainedMark {
     })
   }
 
-  /** Tells the others how far it is, unless they know. */
+  /** Proposes the mark if it has advanced. */
   write(): void {
     const mark = this.#log.retainedUpTo
     if (mark <= this.#written) return
@@ -47,7 +47,7 @@ export class RetainedMark {
     })
   }
 
-  /** Another replica leads, or none. */
+  /** Call when this replica stops leading. */
   rest(): void {
     this.#timer?.cancel()
     this.#timer = undefined

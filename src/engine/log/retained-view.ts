@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries the retained records of one log into meta's retained view: in the order of the log, one call at a time (D10, Q14).
-// A record is acknowledged only after its value is there (Q1). After a restart everything from the watermark on is written again; the higher position wins.
+// Writes a log's retained messages to the meta service, in log order and one call at a time. A retained publish is acknowledged only
+// after that write. After a restart or failover, everything from the watermark on is replayed; the higher position wins.
 
 import { isPlatformError, messageOf } from '#base/error'
 import { backoffMs } from '#base/pace/backoff'
@@ -22,14 +22,14 @@ export interface RetainedViewPorts {
   readonly crash: (reason: Error) => void
 }
 
-/** Reads stored records for the writing again. Batches in order, and where to go on. */
+/** Reads stored batches for a replay, in order, with the position to resume from. */
 export type ReadAgain = (from: Position, to: Position) => Promise<{ readonly batches: readonly RecordBatch[]; readonly next: Position }>
 
-/** 'refused': meta will never take one of the values. 'abandoned': they are somebody else's task now, another leader's or the next start's. */
+/** 'refused': the meta service permanently rejected a message. 'abandoned': the next leader or the next start will write them. */
 export type RetainedOutcome = 'stored' | 'refused' | 'abandoned'
 export type Settled = (outcome: RetainedOutcome) => void
 
-/** Retained values of one batch, or a stretch of the log to be read again. */
+/** The retained messages of one batch, or a range of the log to replay. */
 interface Pending {
   readonly base: Position
   readonly writes: readonly RetainedWrite[]
@@ -49,7 +49,7 @@ export class RetainedView {
   #leading = false
   #running = false
   #stopped = false
-  /** Frozen while another replica leads, and during start. */
+  /** Used while this replica is not the leader. */
   #watermark: Position = 0
 
   constructor(log: LogId, meta: Pick<MetaClient, 'retain'>, ports: RetainedViewPorts, readAgain: ReadAgain) {
@@ -59,20 +59,20 @@ export class RetainedView {
     this.#readAgain = readAgain
   }
 
-  /** Continues from the stored watermark. `end`: of the log. */
+  /** Resumes from the stored watermark of a log that ends at `end`. */
   begin(watermark: Position, end: Position): void {
     this.#watermark = watermark
     this.confirmations.suspect(end)
     this.confirmations.confirm(watermark)
   }
 
-  /** The leader says that the values of all records before `position` are in meta. */
+  /** Applies the leader's mark: all retained messages before `position` are in the metadata. */
   told(position: Position): void {
     this.confirmations.confirm(position)
     if (!this.#leading) this.#watermark = Math.max(this.#watermark, position)
   }
 
-  /** This replica leads: writes what may be missing in meta, then what is committed from now on. `end`: of the log. */
+  /** Takes over writing, starting with a replay from the watermark to the log's `end`. */
   lead(end: Position): void {
     this.#leading = true
     if (this.#watermark >= end) return
@@ -80,7 +80,7 @@ export class RetainedView {
     this.#run()
   }
 
-  /** Another replica leads, and writes. What was pending here is its task now. */
+  /** Stops writing and leaves the pending messages to the new leader. */
   follow(end: Position): void {
     this.#watermark = this.upTo(end)
     this.#leading = false
@@ -88,7 +88,7 @@ export class RetainedView {
     this.#giveUp()
   }
 
-  /** What is pending is written again by the next start. */
+  /** Pending messages are replayed at the next start. */
   stop(): void {
     this.#stopped = true
     this.#giveUp()
@@ -111,7 +111,7 @@ export class RetainedView {
     this.#run()
   }
 
-  /** The retained values of all records before it are in meta. `end`: of the log. */
+  /** The position before which all retained messages are in the metadata, in a log that ends at `end`. */
   upTo(end: Position): Position {
     return this.#leading ? (this.#pending[0]?.base ?? end) : this.#watermark
   }
@@ -142,7 +142,7 @@ export class RetainedView {
     this.#running = false
   }
 
-  /** Writes the pending values at the front in one call. They stay pending, and visible in the watermark, until it has ended. */
+  /** Writes the oldest pending messages in one call. They hold back the watermark until the call completes. */
   async #writeNext(): Promise<void> {
     const taken: Pending[] = []
     const writes: RetainedWrite[] = []
@@ -156,7 +156,7 @@ export class RetainedView {
     }
     const outcome = await this.#retain(writes)
     if (outcome === 'abandoned') return
-    // Nothing was pending any more if leadership was lost meanwhile.
+    // Losing leadership during the call clears the queue.
     if (this.#pending[0] === taken[0]) this.#pending.splice(0, taken.length)
     this.#settle(outcome)
   }
@@ -172,8 +172,8 @@ export class RetainedView {
   }
 
   /**
-   * Repeats the call until it succeeds or is refused for good; then each write is tried alone, so that one bad value holds up no other. What is abandoned stays
-   * pending: the watermark that the stop stores must not pass it.
+   * Retries until the call succeeds or is permanently refused. After a refusal each write is tried alone, so that one bad message
+   * blocks no other. Abandoned writes stay pending, because the watermark stored at shutdown must not pass them.
    */
   async #retain(writes: readonly RetainedWrite[]): Promise<RetainedOutcome> {
     for (let retry = 0; !this.#stopped; retry++) {
@@ -245,8 +245,8 @@ const FLEETING_FIRST = 0x8000_0000
 const FLEETING_STEP = 1_000_003
 
 /**
- * The log that retained values of a log in memory are said to be in. Its positions begin anew with every process, and the higher position wins only among values of one log:
- * under its own number, what is retained now would be older than what was retained in an earlier life.
+ * A per-process log id for the retained messages of an in-memory log. Positions restart with each process and are compared only within
+ * a log, so under the real id a new message would lose to one from an earlier incarnation.
  */
 export const fleetingLog = (log: LogId, nowMs: number): LogId =>
   FLEETING_FIRST + ((Math.floor(nowMs) + log * FLEETING_STEP) % FLEETING_FIRST)

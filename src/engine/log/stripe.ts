@@ -207,7 +207,7 @@ export class Stripe implements Proposals, AppendOwner {
       else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.tables.sequences)) this.#reject(batch, done, 'busy')
       else if (verdict === 'next') this.#appendNew(batch, this.#numbered.begin(number, done).settle, number)
       else if (typeof verdict === 'string') later(done, { kind: 'refused', reason: verdict })
-      else if (verdict.kind === 'underWay') verdict.append.follow(done)
+      else if (verdict.kind === 'inFlight') verdict.append.follow(done)
       else this.#answerStored(verdict.place, done)
     }
   }

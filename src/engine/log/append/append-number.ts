@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// In a cluster a batch comes to the leader of its log by way of the node that took the messages, and may come again after a change of leader. So the
-// entry of the batch says who wrote it, behind the batch:
+// Batch numbers for deduplication in a cluster. The node that received the messages forwards their batch to the log's leader, and may
+// resend it after a leader change. A trailer in the Raft entry therefore identifies the writer and the batch.
 //
 //   entry   := batch trailer?                                         the length in the header of the batch says where it ends
 //   trailer := magic u32 | node u32 | boot u64 | number u64           24 bytes
@@ -10,24 +10,27 @@ import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { batchLengthOf, ENTRY_ROOM_BYTES, type RecordBatch } from '#contract/record/record-batch'
 
-/** A batch of one life of a node: each log gets its batches numbered one after the other. */
+/** Identifies a batch. Each incarnation (`boot`) of a node numbers its batches consecutively per log. */
 export interface AppendNumber {
   readonly node: number
   readonly boot: number
   readonly number: number
-  /** First number that the writer still waits for: those before it are answered or given up. */
+  /** The lowest number that the writer still waits for. Earlier batches were answered or abandoned. */
   readonly lowest: number
 }
 
-/** What an entry says of its writer. */
+/** The part of an `AppendNumber` that is stored in the entry's trailer. */
 export type EntryNumber = Omit<AppendNumber, 'lowest'>
 
-/** A log that has taken it refuses the batches of that node which have a lower boot. */
+/** Makes a log refuse the node's batches from incarnations before `boot`. */
 export type Fence = Pick<AppendNumber, 'node' | 'boot'>
 
 export type NumberedOutcome =
   | AppendOutcome
-  /** Certainly not stored. 'notLeader': another replica takes it. 'outOfOrder': one before it is missing. 'fenced': a later life of the node has written, or the log has taken a fence. */
+  /**
+   * The batch was definitely not stored. 'notLeader': retry at the leader. 'outOfOrder': an earlier batch is missing. 'fenced': the
+   * writer's incarnation was superseded or fenced.
+   */
   | { readonly kind: 'refused'; readonly reason: 'notLeader' | 'outOfOrder' | 'fenced' }
 
 export const NOT_LEADER: NumberedOutcome = { kind: 'refused', reason: 'notLeader' }
@@ -41,7 +44,7 @@ export interface NumberedEntry {
   readonly data: Buffer
 }
 
-/** Writes the number behind the batch. What may be in a log already is copied, as the leader is going to write into the header, too. */
+/** Appends the trailer. A batch that may already be in a log is copied first, because the leader rewrites its header. */
 export function numberedEntry(batch: RecordBatch, { node, boot, number }: EntryNumber): NumberedEntry {
   const isFresh = batch.term === 0 && batch.room >= TRAILER_BYTES
   const free = isFresh ? batch : batch.copy(TRAILER_BYTES)
@@ -54,16 +57,16 @@ export function numberedEntry(batch: RecordBatch, { node, boot, number }: EntryN
   return { batch: free, data }
 }
 
-/** The bytes of the batch in an entry that begins like one. Whoever parses them checks them. */
+/** Strips the trailer from an entry. Does not validate the batch. */
 export function batchBytesOf(data: Buffer): Buffer {
   const length = batchLengthOf(data)
   return length < data.length ? data.subarray(0, length) : data
 }
 
-/** What follows the batch of `batchBytes` bytes in its entry; undefined for nothing. Throws dataDamaged. */
+/** Decodes the trailer after a batch of `batchBytes` bytes; undefined without a trailer. Throws dataDamaged. */
 export function entryNumberOf(data: Buffer, batchBytes: number): EntryNumber | undefined {
   if (data.length === batchBytes) return undefined
   if (data.length !== batchBytes + TRAILER_BYTES || data.readUInt32BE(batchBytes) !== TRAILER_MAGIC)
-    throw new PlatformError(ERROR_CODES.dataDamaged, 'log entry: what follows the record batch is no number')
+    throw new PlatformError(ERROR_CODES.dataDamaged, 'log entry: malformed trailer after the record batch')
   return { node: data.readUInt32BE(batchBytes + 4), boot: readUint64(data, batchBytes + 8), number: readUint64(data, batchBytes + 16) }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A batch on its way through the group of a log.
+// A batch that was proposed to the Raft group of a log, and the interfaces between the two.
 import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { AppendOutcome, Position } from '#contract/client/engine-client'
@@ -7,17 +7,17 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
 import type { NumberedDone } from './numbered-appends.ts'
 
-/** Told once what became of a proposal, never before `propose` has returned, unless it is refused. */
+/** Receives the outcome of a proposal exactly once. Only a refusal may be reported before `propose` returns. */
 export interface ProposalWaiter {
-  /** The entry is for the leader of this term alone. Absent for one that any leader may propose. */
+  /** Restricts the proposal to the leader of this term. */
   readonly term?: number
   committed(index: number, reply: unknown): void
   failed(error: PlatformError): void
 }
 
-/** The group that replicates a log. A refusal is thrown, or told to the waiter at once. */
+/** The Raft group that replicates a log. A refusal is either thrown or reported to the waiter synchronously. */
 export interface Proposer {
-  /** The last entries that are known to be committed, and applied here. */
+  /** This replica's commit index and applied index. */
   status(): { readonly commit: number; readonly applied: number }
   propose(data: Buffer, waiter: ProposalWaiter): void
 }
@@ -25,31 +25,30 @@ export interface Proposer {
 export type AppendDone = (outcome: AppendOutcome) => void
 
 export interface AppendReserve {
-  /** Whether the disk has room for a batch of so many bytes, which is stored then. */
+  /** Whether the disk has space for a batch of this size. If so, the batch is counted as stored. */
   takesNew(bytes: number): boolean
 }
 
-/** The log that proposed it. */
+/** The log that proposed an `Append`. */
 export interface AppendOwner {
-  /** `reply` is that of the state machine. */
+  /** `reply` comes from the state machine. */
   appendCommitted(append: Append, reply: unknown): void
   appendFailed(append: Append, error: PlatformError): void
 }
 
-/** One batch on its way. */
 export class Append implements ProposalWaiter {
   readonly batch: RecordBatch
-  /** The entry that holds it. */
+  /** The Raft entry that contains the batch. */
   readonly data: Buffer
   readonly base: Position
   readonly end: Position
   readonly term: number
-  /** By the monotonic clock. */
+  /** Monotonic time. */
   readonly proposedAtMs: number
-  /** Undefined where nobody writes but this node. */
+  /** Undefined when this node is the log's only writer. */
   readonly number: AppendNumber | undefined
   readonly done: NumberedDone
-  /** Later batches that hold duplicates of its records. */
+  /** Callbacks of later batches that contain duplicates of these records. */
   #followers: AppendDone[] | undefined
   readonly #owner: AppendOwner
 
@@ -82,13 +81,13 @@ export class Append implements ProposalWaiter {
     this.#owner.appendFailed(this, error)
   }
 
-  /** `done` is told its outcome too. */
+  /** Reports this batch's outcome to `done` as well. */
   follow(done: AppendDone): void {
     this.#followers ??= []
     this.#followers.push(done)
   }
 
-  /** What its failure means for the batch. Certainly not stored is said only when it is certain (L11, L35). */
+  /** Maps a proposal error to an outcome, which is 'unknown' unless the batch was definitely not stored. */
   outcomeOf({ code }: PlatformError): NumberedOutcome {
     if (this.number !== undefined && LEADER_CODES.has(code)) return NOT_LEADER
     if (BUSY_CODES.has(code)) return { kind: 'rejected', reason: 'busy' }
@@ -105,6 +104,6 @@ export class Append implements ProposalWaiter {
 export const later = <Outcome>(done: (outcome: Outcome) => void, outcome: Outcome): void => queueMicrotask(() => done(outcome))
 
 const UNKNOWN: AppendOutcome = { kind: 'unknown' }
-/** Another replica may take what was refused with these. */
+/** Errors after which another replica may accept the batch. */
 const LEADER_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.stopping])
 const BUSY_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.proposalDropped, ERROR_CODES.notLeader, ERROR_CODES.notReady])

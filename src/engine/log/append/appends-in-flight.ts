@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The batches that a log has proposed and that have no outcome yet. Not a Map: one that changes all the time holds what was deleted from it until the next
-// full collection, so that every batch would grow old (D-837).
+// The proposed batches of a log that have no outcome yet. This is an array because a Map with constant turnover keeps deleted values
+// alive until the next full GC, which would promote every batch to the old generation (D-837).
 import type { Append } from './append.ts'
 
 export class AppendsInFlight {
@@ -8,7 +8,7 @@ export class AppendsInFlight {
   /** Where the next search begins: entries are applied in the order in which they were proposed. */
   #nextAt = 0
 
-  /** In the order in which they were proposed. */
+  /** In proposal order. */
   get all(): readonly Append[] {
     return this.#appends
   }
@@ -17,7 +17,7 @@ export class AppendsInFlight {
     this.#appends.push(append)
   }
 
-  /** The one whose entry is this very buffer. */
+  /** Finds an append by the identity of its entry buffer. */
   find(data: Buffer): Append | undefined {
     const appends = this.#appends
     const at = appends[this.#nextAt]?.data === data ? this.#nextAt : appends.findIndex((append) => append.data === data)

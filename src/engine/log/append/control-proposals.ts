@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Proposes the control records of one log. They set values and never add to them, so any replica may propose them, and twice does no harm.
+// Proposes the control records of one log. They carry absolute values, so any replica may propose them and retries are safe.
 
 import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
@@ -17,16 +17,15 @@ interface WaitingRelease extends Release {
   readonly reject: (error: Error) => void
 }
 
-/** What fails with these may be proposed again: another leader takes it, or it changes nothing the second time. */
 const REPEATED: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
 const REPEAT_MS = 20
-/** Publishers wait for a log without a leader as long as for their messages. */
+/** How long to retry while the log has no leader. Matches the timeout for publishing. */
 const PATIENCE_MS = 10_000
 
 export class ControlProposals {
   readonly #clock: Clock
   readonly #submit: (data: Buffer, waiter: ProposalWaiter) => void
-  /** Other replicas may lead. */
+  /** Whether the log has other replicas, one of which may lead. */
   readonly #isShared: () => boolean
   #releases: WaitingRelease[] = []
 
@@ -36,7 +35,7 @@ export class ControlProposals {
     this.#isShared = isShared
   }
 
-  /** Resolves once it is committed, with whether the log remembered the sequence. */
+  /** Resolves after the commit, with whether the log knew the sequence. */
   release(publisher: number, sequence: number, epoch: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#releases.push({ publisher, sequence, epoch, resolve, reject })
@@ -52,7 +51,7 @@ export class ControlProposals {
     return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeTrim(position), () => resolve(), reject))
   }
 
-  /** Resolves once it is committed, with whether it has changed anything. `term`: only in this one; without it, whoever leads decides. */
+  /** Resolves after the commit, with whether the table changed. `term` restricts the proposal to that term's leader. */
   hold(change: HoldingChange, term?: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const committed = (_index: number, reply: unknown): void => resolve((reply as readonly boolean[])[0] === true)
@@ -60,7 +59,7 @@ export class ControlProposals {
     })
   }
 
-  /** Resolves once it is committed in this term, and applied here. */
+  /** Resolves when the fence is committed in `term` and applied locally. */
   fence(fence: Fence, term: number): Promise<void> {
     return new Promise((resolve, reject) => this.#submit(encodeFence(fence), { committed: () => resolve(), failed: reject, term }))
   }
@@ -70,7 +69,7 @@ export class ControlProposals {
     this.#submit(data, { committed: (_index, reply) => committed(reply), failed })
   }
 
-  /** For what does no harm the second time: a client does not notice that its log changes leaders. */
+  /** Retries an idempotent command, so that clients do not notice a leader change. */
   #proposeUntilDone(data: Buffer, committed: (reply: unknown) => void, failed: (error: PlatformError) => void): void {
     const giveUpAtMs = this.#clock.monotonic() + PATIENCE_MS
     const propose = (): void =>
@@ -82,7 +81,7 @@ export class ControlProposals {
     propose()
   }
 
-  /** Releases of one turn go into one entry. */
+  /** Combines the releases queued since the last microtask into one entry. */
   #proposeReleases(): void {
     const releases = this.#releases
     this.#releases = []

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batches of producers that did not get into a log and are going to come again. A log lets a producer that it does not know begin at any sequence, so the batch that was on its way
-// behind such a one would be stored first, and the missing one never. Whoever appends can hold back only what comes after it has heard of the refusal (D-805).
+// Tracks producer batches that were refused and will be retried. An unknown producer may start at any sequence, so a batch pipelined
+// behind a refused one would be stored first, and the retry would then be rejected. The caller cannot prevent this, because it learns
+// of the refusal too late (D-805).
 import type { Clock } from '#base/port/clock'
 import { type PackedFields, SEQUENCE_MAX, sequenceAfter } from '#contract/record/packed-record'
 
-/** A batch that has not come again after so long was given up by its producer, or took another way. */
+/** After this long, assume that the producer abandoned the batch or sent it through another node. */
 export const MISSING_MS_MAX = 5_000
 const PRODUCERS_MAX = 1024
 
@@ -15,7 +16,7 @@ interface Missing {
 
 export class MissingBatches {
   readonly #clock: Clock
-  /** The first one that is missing of each producer. */
+  /** The earliest missing batch of each producer. */
   readonly #missing = new Map<number, Missing>()
 
   constructor(clock: Clock) {
@@ -28,7 +29,7 @@ export class MissingBatches {
     this.#missing.set(fields.producer, { fields, untilMs: this.#clock.monotonic() + MISSING_MS_MAX })
   }
 
-  /** Whether an earlier batch of the producer is missing. When it is not, nothing of the producer counts as missing any more. */
+  /** Whether an earlier batch of the producer is still missing. If not, the producer's entry is cleared. */
   overtakes({ producer, producerEpoch, firstSequence }: PackedFields): boolean {
     const missing = this.#missing.get(producer)
     if (missing === undefined) return false

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The leader's side of numbered appends: compares each number with what the log remembers and with what is under way, before anything is proposed.
+// Deduplicates and orders numbered batches on the leader. Each number is checked against the writer table and the batches in flight
+// before anything is proposed.
 
 import type { WriterTable, WrittenPlace } from '../state/writer-table.ts'
 import type { AppendNumber, NumberedOutcome } from './append-number.ts'
 
 export type NumberedDone = (outcome: NumberedOutcome) => void
 
-/** A numbered batch that was taken and has no outcome yet. */
+/** An accepted numbered batch that has no outcome yet. */
 export class NumberedAppend {
   readonly number: AppendNumber
   readonly #dones: NumberedDone[]
@@ -18,7 +19,7 @@ export class NumberedAppend {
     this.#over = over
   }
 
-  /** The same batch came again: it has the same outcome. */
+  /** Gives a retry of this batch the same outcome. */
   follow(done: NumberedDone): void {
     this.#dones.push(done)
   }
@@ -29,19 +30,19 @@ export class NumberedAppend {
   }
 }
 
-/** 'next': it is to be proposed. */
+/** How a batch's number relates to the log. 'next' means that the batch should be proposed. */
 export type Verdict =
   | 'next'
   | 'outOfOrder'
   | 'fenced'
-  | { readonly kind: 'underWay'; readonly append: NumberedAppend }
+  | { readonly kind: 'inFlight'; readonly append: NumberedAppend }
   | { readonly kind: 'stored'; readonly place: WrittenPlace }
 
 export class NumberedAppends {
   readonly #table: WriterTable
-  /** By node, in the order in which they were taken. */
+  /** By node, in order of acceptance. */
   readonly #underWay = new Map<number, NumberedAppend[]>()
-  /** By node: the batch that came before this replica had applied what was committed, and up to where that was. */
+  /** By node: a batch that arrived while this replica had unapplied entries, and the commit index at that time. */
   readonly #arrivals = new Map<number, Pick<AppendNumber, 'boot' | 'number'> & { readonly commit: number }>()
 
   constructor(table: WriterTable) {
@@ -60,14 +61,14 @@ export class NumberedAppends {
     }
     for (const append of underWay) {
       if (append.number.boot !== boot) continue
-      if (append.number.number === number) return { kind: 'underWay', append }
+      if (append.number.number === number) return { kind: 'inFlight', append }
       last = Math.max(last ?? 0, append.number.number)
     }
     const isNext = last === undefined ? number === lowest : number === last + 1 || (number === lowest && number > last)
     return isNext ? 'next' : 'outOfOrder'
   }
 
-  /** Whether the log had entries that this replica has not applied when the batch first came, and has not applied them yet. */
+  /** Whether entries that were committed when the batch first arrived are still unapplied. */
   isEarly({ node, boot, number }: AppendNumber, { commit, applied }: { readonly commit: number; readonly applied: number }): boolean {
     const known = this.#arrivals.get(node)
     const arrival = known?.boot === boot && known.number === number ? known : { boot, number, commit }
@@ -84,13 +85,13 @@ export class NumberedAppends {
     return append
   }
 
-  /** The batch of this very `number` was not proposed after all. From now on none is taken that comes after it, although its outcome is told later. */
+  /** Withdraws a batch that could not be proposed. Its successors are refused from now on, even before its outcome is reported. */
   withdraw(number: AppendNumber): void {
     const append = this.#underWay.get(number.node)?.find((other) => other.number === number)
     if (append !== undefined) this.#end(append)
   }
 
-  /** A term begins: what was under way is in the log and known, or will not be. Each is still told its outcome. */
+  /** Starts a new term. Batches that were in flight are now in the table or lost; each still gets its outcome. */
   clear(): void {
     this.#underWay.clear()
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The leader's side of producers: compares the sequence of each batch with what the log remembers and with what is in flight, and answers the batches that are not to be stored.
+// Sequence checks for idempotent producers on the leader. Compares each batch with the producer table and the batches in flight, and
+// answers duplicates and out-of-order batches without storing them.
 import type { Clock } from '#base/port/clock'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { type PackedFields, sequenceAfter } from '#contract/record/packed-record'
@@ -11,12 +12,11 @@ import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-nu
 import { MissingBatches } from './missing-batches.ts'
 import type { NumberedAppends, NumberedDone } from './numbered-appends.ts'
 
-/** The log that is led. */
 export interface ProducersLog {
   readonly table: ProducerTable
   readonly numbered: NumberedAppends
   submit(data: Buffer, waiter: ProposalWaiter): void
-  /** So many messages came again. */
+  /** Reports `count` duplicate messages. */
   repeated(count: number): void
 }
 
@@ -25,7 +25,7 @@ interface InFlight extends ProducedBatch {
   readonly append: Append
 }
 
-/** 'next': it is to be proposed. 'early': a batch before it is missing, and is expected. Otherwise the batch that it repeats. */
+/** 'next': propose the batch. 'early': an earlier batch awaits its retry. Otherwise a rejection, or the original of a duplicate. */
 type Verdict = 'next' | 'early' | 'sequence' | 'producer-epoch' | ProducedBatch | InFlight
 
 export class ProducerAppends {
@@ -40,13 +40,13 @@ export class ProducerAppends {
     this.#missing = new MissingBatches(clock)
   }
 
-  /** A term begins: what was in flight is in the table, or will never be. */
+  /** Starts a new term. Batches that were in flight are now in the table or lost. */
   lead(term: number): void {
     this.#term = term
     this.#inFlight.clear()
   }
 
-  /** False for a batch that is to be proposed. Any other is answered, never before this has returned. */
+  /** Returns false if the batch should be proposed. Otherwise calls `done` asynchronously. */
   answers(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): boolean {
     const fields = producerFieldsOf(batch)
     const verdict = fields === undefined ? 'next' : this.#judge(fields)
@@ -70,7 +70,7 @@ export class ProducerAppends {
     this.#inFlight.set(producer, inFlight)
   }
 
-  /** The proposal is committed, and so in the table, or has failed. */
+  /** Called when a proposal has been committed or has failed. */
   landed(append: Append): void {
     const producer = producerFieldsOf(append.batch)?.producer
     if (producer === undefined) return
@@ -79,7 +79,7 @@ export class ProducerAppends {
     else this.#inFlight.set(producer, left)
   }
 
-  /** The log could not take the batch for now. */
+  /** Called when the log refuses a batch with a retriable error. */
   missed(batch: RecordBatch): void {
     const fields = producerFieldsOf(batch)
     if (fields !== undefined) this.#missing.note(fields)
@@ -101,8 +101,8 @@ export class ProducerAppends {
   }
 
   /**
-   * In a cluster the answer is an entry first (D-804). It is committed only after the batch that is repeated, and only if this replica still leads, so that its table is
-   * not out of date; and the next leader knows the number, which lies between those of stored batches.
+   * In a cluster the response is first committed as an entry (D-804). That orders it after the original batch, proves that this
+   * replica still leads and has a current table, and leaves no gap in the writer's numbers for the next leader.
    */
   #answer(place: Place, done: NumberedDone, number: AppendNumber | undefined): void {
     if (number === undefined) later(done, outcomeAt(place))

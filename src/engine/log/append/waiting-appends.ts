@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batches that wait for their log to be created, in order, as far as there is room.
+// A bounded queue of batches that wait for their log to be created.
 
 import { REFUSING_BYTES } from '#base/pace/write-budget'
 import type { AppendOutcome } from '#contract/client/engine-client'
@@ -19,7 +19,7 @@ export class WaitingAppends {
     this.#bytesMax = bytesMax
   }
 
-  /** False when there is no room. */
+  /** Returns false when the queue is full. */
   add(batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
     if (this.#bytes + batch.bytes.length > this.#bytesMax) return false
     this.#appends.push({ batch, done })
@@ -27,7 +27,7 @@ export class WaitingAppends {
     return true
   }
 
-  /** All of them; none are left. */
+  /** Removes and returns all batches. */
   take(): readonly WaitingAppend[] {
     const taken = this.#appends
     this.#appends = []

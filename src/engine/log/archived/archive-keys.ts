@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where a log keeps what it knows of its archives. These values are few and seldom written, so they are JSON.
+// The keys of a log's archive table. The values are few and rarely written, so they are JSON.
 //
 //   key := 'e' log u32 'a' part
-//   part := 0                       {index, nextSeries}: the last entry that has changed any of this, and the id of the next series
-//         | 1 series u32            {archive, rules, from}: what a series is, for good
-//         | 2 series u32            how far it has got (SeriesProgress)
+//   part := 0                       {index, nextSeries}: the last entry that changed the table, and the id of the next series
+//         | 1 series u32            {archive, rules, from}: the immutable definition of a series
+//         | 2 series u32            the series' progress (SeriesProgress)
 //         | 3 topic                 a position: the records of a removed topic before it are not read any more
-//         | 4                       {thinnedTo, confirmed}: what this replica alone knows
+//         | 4                       {thinnedTo, confirmed}: local to this replica
 //         | 5 series u32 to u64     a pack
 import { prefixEnd, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair, KvRange } from '#base/port/kv'
@@ -53,7 +53,7 @@ export class ArchiveKeys {
     return { gte: this.pack(series, position + 1), lt: this.#key(PART.pack, uint32Bytes(series + 1)) }
   }
 
-  /** All but the packs: what is in memory. */
+  /** The rows that are kept in memory: all except the packs. */
   get table(): KvRange {
     return { gte: this.head, lt: this.#key(PART.pack) }
   }
@@ -78,7 +78,7 @@ export function parseJson<Value>(bytes: Buffer): Value {
   try {
     return JSON.parse(bytes.toString()) as Value
   } catch {
-    throw damaged('what it knows of its archives is not to be understood')
+    throw damaged('the state of its archives is not valid JSON')
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log knows of its archives: replicated state, but for `thinnedTo`, `wanted`, `holdsAppends` and how far each series is confirmed. The lists of packs are in the store only (pack-list.ts).
+// The replicated table of a log's archive series. Only `thinnedTo`, `wanted`, `blocksAppends` and each series' confirmed position are
+// local to the replica. Pack lists stay in the store (pack-list.ts).
 
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -33,9 +34,9 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   static readonly restore = 'always'
   readonly range: KvRange
   readonly keys: ArchiveKeys
-  /** By archive, what the settings of this node send there. Until each has an open series with that selection, no record goes. */
+  /** The configured selection of each archive. No record is removed until each has an open series with that selection. */
   wanted: ReadonlyMap<string, Selection> = new Map()
-  /** While this replica leads it takes no batches: a node is short of room, and gets none back before an archive has caught up. */
+  /** Backpressure: the leader refuses batches because a node is low on disk space and cannot free any until archiving catches up. */
   holdsAppends = false
   #series: readonly Series[] = []
   readonly #hidden = new Map<string, Position>()
@@ -47,7 +48,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     this.range = this.keys.table
   }
 
-  /** By id. Another array whenever one comes or goes. */
+  /** Sorted by id. The array is replaced whenever a series is added or removed. */
   get series(): readonly Series[] {
     return this.#series
   }
@@ -56,7 +57,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#head.nextSeries
   }
 
-  /** Of the last entry that has changed the table. */
+  /** The index of the last entry that changed the table. */
   get index(): number {
     return this.#head.index
   }
@@ -66,7 +67,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#hidden
   }
 
-  /** Before it, this replica may lack records that are in an archive, although it has their neighbours. */
+  /** Before this position, local copies of archived records may have been evicted. */
   get thinnedTo(): Position {
     return this.#thinnedTo
   }
@@ -78,7 +79,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return start
   }
 
-  /** Retention and the keeper of room leave the records from here on: an archive may still have to get them. Infinity when none has. */
+  /** Records from this position on may still have to be archived and must not be removed. Infinity when nothing is pending. */
   get awaitedFrom(): Position {
     for (const [archive, selection] of this.wanted) if (this.openSeries(archive)?.selection.equals(selection) !== true) return 0
     let from = Number.POSITIVE_INFINITY
@@ -96,14 +97,14 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
 
   /** Whether archives have the records of a topic in [from, to), which ends at or before `awaitedFrom`. */
   has(topic: string, from: Position, to: Position): boolean {
-    // Replicas cut their chunks in different places: one may begin in a series and end in the next.
+    // Chunk boundaries differ between replicas, so a chunk may span two series.
     let reached = from
     for (const series of this.#series)
       if (series.from <= reached && series.safeTo > reached && series.selection.takes(topic)) reached = series.safeTo
     return reached >= to
   }
 
-  /** Whether all that ever matched in [from, to) is in packs that have not expired. */
+  /** Whether unexpired packs hold every record in [from, to) that matches the filters. */
   keeps(filters: FilterSet, from: Position, to: Position): boolean {
     let reached = from
     for (const { progress, selection } of this.#series)
@@ -116,13 +117,13 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return false
   }
 
-  /** To be called before local copies of records up to `to` are removed; what it returns is written before their removal, or with it. */
+  /** Records that local copies before `to` are being evicted. Write the returned operation before the eviction, or with it. */
   thin(to: Position): KvOperation {
     this.#thinnedTo = Math.max(this.#thinnedTo, to)
     return this.#saveOwn()
   }
 
-  /** Returns what is to be written. */
+  /** Advances the confirmed position of a series. The caller writes the returned operation. */
   confirm(series: Series, to: Position): KvOperation {
     series.confirmedTo = Math.max(series.confirmedTo, to)
     return this.#saveOwn()
@@ -169,7 +170,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return [this.apply(index, change, operations)]
   }
 
-  /** Applies the entry of this index, and adds what is to be stored to `operations`. False when it changes nothing. */
+  /** Applies a change and adds its store operations. Returns false when the change has no effect. */
   apply(index: number, change: ArchiveChange, operations: KvOperation[]): boolean {
     // After a snapshot the table may be newer than the entry.
     if (index <= this.#head.index || !this.#change(change, operations)) return false
@@ -201,7 +202,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return true
   }
 
-  /** This is the fence: of two leaders that have packed the same records, one is first. */
+  /** The check of `from` fences stale leaders: when two have packed the same records, only the first succeeds. */
   #extend(series: Series, { from, to, pack }: Change<'extend'>, operations: KvOperation[]): boolean {
     const { end, packs, bytes, records } = series.progress
     if (from !== end || to <= end) return false

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the lists of the packs of one log from the store. Years of history are very many packs, so they are not in memory.
+// Reads a log's pack lists from the store. Years of history make too many packs to keep in memory.
 import { must } from '#base/assert'
 import type { Kv } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -31,7 +31,7 @@ export class PackList {
     return pairs.map(({ value }) => parseJson<Pack>(value))
   }
 
-  /** Whether a series lists the pack, as of all that was applied before the call. */
+  /** Whether a series lists the pack, given all entries applied before the call. */
   async has(series: number, { name, to }: Pick<Pack, 'name' | 'to'>): Promise<boolean> {
     await this.upToDate()
     const [listed] = await this.after(series, to - 1, 1)

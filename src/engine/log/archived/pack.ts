@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log remembers of a pack: an object in an archive that holds the records of some topics in one stretch of the log.
+// The metadata of a pack: an archive object that holds the records of selected topics in one range of a log.
 import type { Position } from '#contract/client/engine-client'
 
-/** What follows from the bytes of a pack. */
+/** The metadata that can be derived from a pack's bytes. */
 export interface PackFacts {
   /** Append times of its first and of its last record, ms since 1970. */
   readonly oldestMs: number
   readonly newestMs: number
-  /** The newest time that a producer has given to a message of a packed record; absent without such records. */
+  /** The newest producer timestamp in the pack's packed records; absent without such records. */
   readonly newestPackedMs?: number
-  /** Positions that its records take. */
+  /** The number of positions that the records occupy. */
   readonly records: number
-  /** Of the whole object. */
+  /** The size of the whole object. */
   readonly bytes: number
-  /** The object ends with a directory of so many bytes, which has the checksums of all the rest. */
+  /** The size of the trailing directory, which holds the checksums of the rest of the object. */
   readonly directoryBytes: number
   readonly directoryCrc: number
 }
 
 export interface Pack extends PackFacts {
-  /** Of the object. */
+  /** The object name. */
   readonly name: string
-  /** Its records have positions in [from, to). */
+  /** The records have positions in [from, to). */
   readonly from: Position
   readonly to: Position
 }

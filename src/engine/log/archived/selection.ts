@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which topics of a log go into one archive.
+// The rules that select which topics of a log go into an archive.
 import { FilterList } from '#base/collection/filter-list'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
 import type { FilterSet } from '../read/filter-set.ts'
 
-/** Up to so many rules are tried one after the other, which is quicker than an index. */
+/** Up to this many rules, a linear scan is faster than an index. */
 const FEW_RULES = 8
 
-/** The first rule whose filter matches a topic decides; a topic that none matches is not taken. */
+/** The first rule whose filter matches a topic decides. A topic that matches no rule is excluded. */
 export interface SelectionRule {
   readonly filter: string
   readonly isTaken: boolean
@@ -16,7 +16,7 @@ export interface SelectionRule {
 
 export class Selection {
   readonly rules: readonly SelectionRule[]
-  /** Of the rules that take topics. */
+  /** The filters of the including rules. */
   readonly filters: readonly string[]
   readonly #leveled: readonly { readonly levels: FilterLevels; readonly isTaken: boolean }[]
   readonly #list: FilterList<SelectionRule>
@@ -36,7 +36,7 @@ export class Selection {
     return false
   }
 
-  /** False when certainly no topic that is taken matches. */
+  /** False only if no included topic can match the filters. */
   mayMatch(filters: FilterSet): boolean {
     if (filters.all) return true
     for (const topic of filters.exact) if (this.takes(topic)) return true
@@ -45,7 +45,7 @@ export class Selection {
     return filters.wildcards.map(filterLevels).some(mayBeTaken)
   }
 
-  /** True when certainly every topic that matches is taken. */
+  /** True only if every topic that matches the filters is included. */
   takesAll({ all, exact, wildcards }: FilterSet): boolean {
     const isTaken = (wanted: FilterLevels): boolean =>
       this.#leveled.find((rule) => (rule.isTaken ? covers : overlaps)(rule.levels, wanted))?.isTaken === true

@@ -8,19 +8,19 @@ import { Selection, type SelectionRule } from './selection.ts'
 export interface SeriesDefinition {
   readonly archive: string
   readonly rules: readonly SelectionRule[]
-  /** Every record from here to `end` whose topic is taken has gone into a pack, of this series or of an earlier one. */
+  /** Every selected record from here to the series' end is in a pack of this series or an earlier one. */
   readonly from: Position
 }
 
 export interface SeriesProgress {
   /** Only an open series grows. A log has at most one for each archive. */
   readonly isOpen: boolean
-  /** Packs before it have expired. */
+  /** Packs before this position have expired. */
   readonly start: Position
   readonly end: Position
-  /** Where the last pack ends that was ever added; -1 before the first. */
+  /** The end of the last pack ever added; -1 before the first. */
   readonly packedTo: Position
-  /** Of the packs that it has now. */
+  /** Totals over the current packs. */
   readonly packs: number
   readonly bytes: number
   readonly records: number
@@ -28,12 +28,12 @@ export interface SeriesProgress {
   readonly revision: number
 }
 
-/** What the control records about archives say. Each names the state that it was decided on, so one that comes late, or twice, changes nothing. */
+/** A command of the archive table. Each names the state that it was based on, so a stale or repeated command has no effect. */
 export type ArchiveChange =
-  /** Closes the open series of the same archive. */
+  /** Opens a series, and closes the archive's previous one. */
   | { readonly kind: 'open'; readonly series: number; readonly definition: SeriesDefinition }
   | { readonly kind: 'close'; readonly series: number }
-  /** The series ends at `from`, and from now on at `to`. Without a pack when it takes no record in between. */
+  /** Moves the series' end from `from` to `to`. Has no pack when the range holds no selected record. */
   | { readonly kind: 'extend'; readonly series: number; readonly from: Position; readonly to: Position; readonly pack?: Pack }
   | {
       readonly kind: 'drop'
@@ -63,7 +63,7 @@ export class Series {
   readonly selection: Selection
   readonly from: Position
   progress: SeriesProgress
-  /** This replica has found in the archive all packs that begin before it. */
+  /** This replica has verified that the archive holds all packs that start before this position. */
   confirmedTo: Position
 
   constructor(id: number, { archive, rules, from }: SeriesDefinition) {
@@ -75,7 +75,7 @@ export class Series {
     this.confirmedTo = from
   }
 
-  /** Records before it that the series takes are in the archive, as this replica has seen for itself. */
+  /** This replica has verified that all selected records before this position are archived. */
   get safeTo(): Position {
     return this.confirmedTo < this.progress.packedTo ? this.confirmedTo : this.progress.end
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Looks at everything that a chunk leads to, past every cache, and says what of it can't be read: which positions, and the records of which topics.
+// Verifies all data that a chunk refers to, bypassing the caches, and reports the unreadable positions and topics.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
@@ -22,17 +22,17 @@ export interface SurveyedBatch {
   readonly batch: RecordBatch
 }
 
-/** What a chunk of a log of type segment leads to. */
+/** The result of verifying a chunk of a segment log. */
 export interface EntrySurvey {
-  /** Ascending. */
+  /** In entry order. */
   readonly batches: readonly SurveyedBatch[]
-  /** Entries that can't be read, ascending; those without records are among them. */
+  /** The indexes of unreadable entries, ascending, including entries without records. */
   readonly damagedEntries: readonly number[]
-  /** By topic; undefined for one that can't be read. A reference that is gone is left out. */
+  /** By topic id; undefined for an unreadable reference. Deleted references are omitted. */
   readonly references: ReadonlyMap<number, Reference | undefined>
 }
 
-/** What is damaged of a chunk of type rocksdb: whole runs. */
+/** Finds the corrupt runs of a chunk whose records are in the key-value store. */
 export async function damagedRuns(log: StoredLog, { base, end, topicIds, extent }: Chunk): Promise<readonly DamagedPart[]> {
   const read = (ids: readonly number[]): Promise<unknown> => {
     const places = ids.map((topicId) => ({ topicId, base }))
@@ -44,7 +44,7 @@ export async function damagedRuns(log: StoredLog, { base, end, topicIds, extent 
   return damaged.length === 0 ? [] : [{ from: base, to: end, topicIds: damaged }]
 }
 
-/** The same of a chunk of type segment: entries, and references. */
+/** Finds the corrupt entries and references of a chunk of a segment log. */
 export async function damagedEntries(log: StoredLog, entries: EntryBatches, chunk: Chunk): Promise<readonly DamagedPart[]> {
   const { base, extent, topicIds } = chunk
   if (extent === undefined) return []
@@ -60,7 +60,10 @@ export async function damagedEntries(log: StoredLog, entries: EntryBatches, chun
   }
 }
 
-/** Reads the entries of a chunk one by one. What retention has removed meanwhile is left out. Rejects with dataDamaged when only the index of a log file hides an entry. */
+/**
+ * Reads a chunk's entries one by one, skipping any that retention has removed meanwhile. Rejects with dataDamaged when an entry is
+ * unreadable only because its file's index is corrupt.
+ */
 export async function surveyEntries(log: StoredLog, entries: EntryBatches, { base, extent, topicIds }: Chunk): Promise<EntrySurvey> {
   const batches: SurveyedBatch[] = []
   const damagedEntries: number[] = []
@@ -82,7 +85,7 @@ export async function surveyEntries(log: StoredLog, entries: EntryBatches, { bas
   return { batches, damagedEntries, references }
 }
 
-/** The damage in terms of positions: what lies between the batches that can be read. */
+/** Converts the findings to position ranges: the gaps between readable batches. */
 export function partsOf(chunk: Chunk, { batches, damagedEntries, references }: EntrySurvey): readonly DamagedPart[] {
   const parts: DamagedPart[] = []
   for (let at = 0; at < damagedEntries.length; ) {
@@ -107,7 +110,7 @@ async function isReadable(read: () => Promise<unknown>): Promise<boolean> {
     return true
   } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
-    // The index of a log file is made again at the next start: the record behind it is no reason to give up anything.
+    // A log file's index is rebuilt at the next start, so its corruption is no reason to delete records.
     return error.detail['isCache'] === true
   }
 }

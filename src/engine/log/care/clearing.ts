@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes room in one log: what nobody is owed goes, wherever it lies. The little that somebody is owed would keep a whole file of a log of type segment, so it moves into the key-value store (as references
-// that hold their records, reference.ts), and the file can go.
+// Frees disk space by removing the records of a log that no retention hold covers, wherever they are. In a segment log a few held
+// records would pin a whole file, so they are relocated to the key-value store as inline references (reference.ts).
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -14,27 +14,27 @@ import { sharesOf } from '../topic/topic-share.ts'
 
 /** Chunks changed in one write. */
 const CHUNKS_STEP = 64
-/** This part of what may be kept so always moves: of a few chunks that are left of a file, most may be owed. */
+/** Up to this fraction of `movedBytesMax` is always relocated: the last few chunks of a file may consist mostly of held records. */
 const LITTLE_PART = 1 / 256
-/** Who is owed what, as of one moment. */
+/** A point-in-time view of the records that consumers still need. */
 export interface Claims {
-  /** Nothing is known of the records from here on. */
+  /** The view says nothing about records from this position on. */
   knownTo(log: LogId): Position
-  /** Somebody is owed the records of the topic from here on; Infinity for nobody. */
+  /** The first position of the topic that a consumer still needs; Infinity if none does. */
   owedFrom(log: LogId, topic: string): Position
-  /** A record of [from, to) may have to be sent again. */
+  /** Whether a record in [from, to) is unacknowledged and may be redelivered. */
   isInFlight(log: LogId, from: Position, to: Position): boolean
 }
 
 export interface ClearingGoal {
-  /** Of a log of type segment: the last entry of the file that is to go. Others go on until so many bytes are removed. */
+  /** For a segment log, the last entry of the file to free. Other logs are purged until `bytes` are removed. */
   readonly through: number
   readonly bytes: number
-  /** What is owed moves when it is no more than this part of the bytes: else little would be won. */
+  /** Held records are relocated only if they are at most this fraction of the bytes; otherwise too little is gained. */
   readonly movedPart: number
-  /** No more moves when there is more of it in the log than this. */
+  /** Relocation stops when the log has more relocated bytes than this. */
   readonly movedBytesMax: number
-  /** The oldest go, owed or not; what has moved only beyond `movedBytesMax`. */
+  /** Drops the oldest records even if they are held. Relocated records are dropped only beyond `movedBytesMax`. */
   readonly givesUp: boolean
 }
 
@@ -44,20 +44,20 @@ export class Clearing {
   readonly #metrics: StripeMetrics
   readonly #cursor = new RecordCursor()
   #movedBytes = 0
-  /** So much of that is given up in this run, the oldest first. */
+  /** Relocated bytes still to drop in this run, oldest first. */
   #tooMuchBytes = 0
-  /** Before it there is nothing but what has moved, or is owed. */
+  /** Only relocated or held records remain before this position. */
   #movedTo: Position = 0
-  /** With what was known then of claims, all that has moved was looked at. */
+  /** The holds against which the relocated records were last scanned. */
   #seenWith: Claims | undefined
-  /** Records that somebody was owed were removed before it. */
+  /** Held records were dropped before this position. */
   #lostTo: Position = 0
-  /** Of the log, when that was found out. */
+  /** The log's replacement count at the last scan; a change forces a rescan. */
   #replacements = 0
 
   constructor(machine: StripeMachine, metrics: StripeMetrics) {
     this.#machine = machine
-    this.#store = must(machine.stored, 'only a log that is stored takes room')
+    this.#store = must(machine.stored, 'only a stored log uses disk space')
     this.#metrics = metrics
   }
 
@@ -68,13 +68,13 @@ export class Clearing {
     return first?.appendTimeMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Resolves with the bytes that were removed, and with the number of records among them that somebody was owed. */
+  /** Resolves with the bytes removed and the number of held records among them. */
   run(claims: Claims, goal: ClearingGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
     return this.#machine.replacement.care(() => this.#run(claims, goal))
   }
 
   async #run(claims: Claims, goal: ClearingGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
-    // It takes no room, or is being filled.
+    // A partial replica stores no records, or is being backfilled.
     if (this.#machine.isPartial) return { bytes: 0, lost: 0 }
     await this.#store.writer.persist()
     let bytes = 0
@@ -97,7 +97,10 @@ export class Clearing {
     return { bytes, lost }
   }
 
-  /** Where there is something to do. There may be many thousands of chunks with little in each: they are looked at again when there is much in them, once for each news of claims. */
+  /**
+   * Chooses where to start. Relocated chunks can be numerous and tiny, so they are rescanned only when their total size is
+   * significant, and once per view of the holds.
+   */
   #begin(claims: Claims, { movedBytesMax, givesUp }: ClearingGoal): Position {
     const { start, entries, replacement } = this.#machine
     if (replacement.count !== this.#replacements) this.#seenWith = undefined
@@ -111,7 +114,7 @@ export class Clearing {
     return start
   }
 
-  /** Nothing goes that the retained view or an archive may still lack, nor anything that is not in the store. */
+  /** Only records that have reached the store, the retained view and their archives may be removed. */
   get #bound(): Position {
     return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom)
   }
@@ -156,7 +159,7 @@ export class Clearing {
     return { bytes, lost, to }
   }
 
-  /** What an archive has is read there. */
+  /** The chunk's topics that must stay. Archived records can go, because consumers read them from the archive. */
   #owedOf({ base, end, topicIds }: Chunk, claims: Claims): readonly number[] {
     const { log, archive } = this.#machine
     const isInFlight = claims.isInFlight(log, base, end)
@@ -183,7 +186,7 @@ export class Clearing {
     return owedBytes <= Math.max(movedBytesMax * LITTLE_PART, all * movedPart)
   }
 
-  /** Leaves these topics in the chunk. Returns the bytes that are gone. */
+  /** Keeps only the topics in `left`. Returns the bytes freed. */
   async #rewrite(chunk: Chunk, left: readonly number[], operations: KvOperation[]): Promise<number> {
     const { keys } = this.#store.log
     for (const id of chunk.topicIds) if (!left.includes(id)) operations.push({ key: keys.run(id, chunk.base), value: undefined })
@@ -215,7 +218,7 @@ export class Clearing {
     const cursor = this.#cursor
     let bytes = 0
     for (const id of topicIds) {
-      const { name } = must(dictionary.byId(id), 'what is owed has a name')
+      const { name } = must(dictionary.byId(id), 'a held topic is in the dictionary')
       const builder = new RecordBatchBuilder()
       const topic = builder.topic(name)
       for (const batch of sets.flat()) {
@@ -234,7 +237,7 @@ export class Clearing {
     return bytes
   }
 
-  /** Notes for the readers what they are not getting. Returns how many records that are. */
+  /** Records the loss so that readers are notified. Returns the number of records lost. */
   async #lose(chunk: Chunk, topicIds: readonly number[]): Promise<number> {
     const shares = await sharesOf(this.#store.log, chunk, topicIds)
     let count = 0
@@ -248,7 +251,7 @@ export class Clearing {
     return count
   }
 
-  /** The log begins with the first chunk that is left. Readers are told only of what somebody was owed. */
+  /** Advances the log's start to the first remaining chunk. Only held records are reported as lost. */
   async #raiseStart(): Promise<void> {
     const { start } = this.#machine
     const [first] = await this.#store.log.chunks(start, Number.MAX_SAFE_INTEGER, 1)
@@ -258,7 +261,7 @@ export class Clearing {
     await this.#store.writer.persist()
   }
 
-  /** The Raft log may begin where the first record is that is still in it. */
+  /** Lets Raft compact its log up to the first entry that still holds records. */
   async #release(): Promise<void> {
     if (this.#machine.entries === undefined) return
     const { writer, log } = this.#store

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removes records that can't be read, and nothing else, so that readers which are owed them can go on. A damaged run goes by itself. Around damaged entries of a log of
-// type segment the chunk is cut anew from those that can be read; that also makes references again, of which nothing is lost but the index (L27).
+// Removes exactly the unreadable records, so that blocked readers can continue. A corrupt run is deleted on its own. In a segment log
+// the chunk is rebuilt from its readable entries, which also repairs corrupt references without losing records.
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -23,12 +23,12 @@ export class DamageRemoval {
 
   constructor(machine: StripeMachine, removal: RunRemoval, metrics: StripeMetrics) {
     this.#machine = machine
-    this.#store = must(machine.stored, 'only a log that is stored can be damaged')
+    this.#store = must(machine.stored, 'only a stored log can be corrupt')
     this.#removal = removal
     this.#metrics = metrics
   }
 
-  /** Removes what is damaged of the chunks with positions in [from, to). Returns how many records that were, as far as it can be told. */
+  /** Removes the corrupt parts of the chunks that overlap [from, to). Returns the number of records lost, which may be an estimate. */
   remove(from: Position, to: Position): Promise<number> {
     return this.#machine.replacement.care(() => this.#remove(from, to))
   }
@@ -70,7 +70,7 @@ export class DamageRemoval {
     return count
   }
 
-  /** Adds the chunks that take the place of one: between two damaged entries there is one. Returns their bytes. */
+  /** Splits a chunk at its corrupt entries. Returns the total bytes of the new chunks. */
   #cut(chunk: Chunk, { batches, damagedEntries }: EntrySurvey, operations: KvOperation[]): number {
     const builder = new ReferenceBuilder()
     let bytes = 0
@@ -93,7 +93,7 @@ export class DamageRemoval {
     return topic !== undefined && chunk.topicIds.includes(topic.id) ? topic : undefined
   }
 
-  /** Tells readers: of each topic what its reference counts and no batch has any more. Returns how many records that are. */
+  /** Records each topic's loss for readers: the count in its reference minus the readable records. Returns the total. */
   #note(chunk: Chunk, survey: EntrySurvey): number {
     const parts = partsOf(chunk, { ...survey, references: new Map() })
     const from = parts[0]?.from ?? 0

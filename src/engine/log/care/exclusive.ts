@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pieces of work that must not overlap: each begins when the one before has ended.
+// An asynchronous mutex: runs tasks one at a time, in call order.
 
 export class Exclusive {
   #last: Promise<unknown> = Promise.resolve()

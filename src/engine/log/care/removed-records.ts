@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// What was removed from a log, so that a reader whose cursor lies before it, or in it, is told how many records it lacks.
-// In memory and bounded: after a restart, or that many removals later, a reader is told less than it has lost in the middle of a log, and of its beginning no more than a limit.
+// A bounded, in-memory history of removals, used to report how many records a lagging reader has lost. After a restart or an overflow,
+// losses in the middle of the log are underreported, and losses before its start are only an upper bound.
 import type { Position } from '#contract/client/engine-client'
 import type { Loss } from '#contract/client/loss'
 import type { FilterSet } from '../read/filter-set.ts'
 
-/** Topics of removals that are remembered; older ones are forgotten. */
+/** Bounds the history, counted in topics per removal. */
 const TOPICS_MAX = 65_536
 
 interface Removal {
-  /** The records were among those of [base, end). */
+  /** The removed records were in [base, end). */
   readonly base: Position
   readonly end: Position
   readonly topics: readonly string[]
-  /** Of all these topics together. */
+  /** The total over all `topics`. */
   readonly records: number
   readonly isExact: boolean
 }
@@ -21,22 +21,22 @@ interface Removal {
 export class RemovedRecords {
   #removals: Removal[] = []
   #topicCount = 0
-  /** No removal reaches further: most reads begin behind all of them. */
+  /** The end of the furthest removal. Most reads start after it and need no search. */
   #end: Position = 0
-  /** What was removed from the beginning of the log is remembered from here on. */
+  /** The history of removals from the start of the log is complete from this position on. */
   #knownFrom: Position = 0
 
-  /** The log begins at `start`; nothing is known of what was before. */
+  /** Starts the history at the log's first position. */
   begin(start: Position): void {
     this.#knownFrom = start
   }
 
-  /** So many records of a topic that somebody may be owed. */
+  /** Records an exact number of removed records of one topic. */
   note(base: Position, end: Position, topic: string, records: number): void {
     this.#add({ base, end, topics: [topic], records, isExact: true })
   }
 
-  /** All that there was of these topics. To count the records of each would cost a read for every chunk that grows old. */
+  /** Records the removal of a whole range. Counting per topic would cost a read for every expired chunk. */
   noteAll(base: Position, end: Position, topics: readonly string[]): void {
     const last = this.#removals.at(-1)
     if (last?.end === base && !last.isExact && topics.length === 1 && last.topics.length === 1 && last.topics[0] === topics[0])
@@ -45,15 +45,12 @@ export class RemovedRecords {
     this.#end = Math.max(this.#end, end)
   }
 
-  /**
-   * Removed records of matching topics in [from, to). Of a stretch that lies in it only in part, as many as can be: rather too many than a loss that
-   * nobody is told of (Q20).
-   */
+  /** Counts the removed records of matching topics in [from, to). A partial overlap is overestimated, so no loss goes unreported. */
   count(filters: Pick<FilterSet, 'matches'>, from: Position, to: Position): number {
     return this.#count(filters, from, to).records
   }
 
-  /** The same for [from, to) before the beginning of the log. */
+  /** Like `count`, for a range before the start of the log. */
   lossBefore(filters: FilterSet, from: Position, to: Position): Loss {
     const { records, isExact } = this.#count(filters, from, to)
     const unknown = Math.max(0, Math.min(to, this.#knownFrom) - from)

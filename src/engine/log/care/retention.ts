@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removes the oldest records of one log, by age and by bytes. The start of the log is raised durably first, then the keys below it go (L28):
-// after a crash in between, the next round finds what was left, because it begins at the first key there is.
-// Of a replica that is to have the newest records only, all that is stored goes, and the log begins where it did: others have the rest.
+// Removes the oldest records of one log, by age and size. The new start is made durable before the keys below it are deleted; after a
+// crash in between, the next round finds the leftovers because it scans from the first key.
+//
+// A partial replica deletes all its stored records without moving the start, because the full replicas still have them.
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -9,11 +10,11 @@ import { type Chunk, removalOf } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 
-/** Chunks looked at in one step. */
+/** Chunks scanned in one step. */
 const CHUNKS_STEP = 256
 /** Keys deleted in one write, and topics dropped in one step. */
 const KEYS_STEP = 2048
-/** Steps in which a round looks for keys of records that are gone. */
+/** Maximum steps per round for sweeping the record key index. */
 const SWEEP_STEPS = 64
 
 export interface RetentionLimits {
@@ -28,27 +29,27 @@ export class Retention {
   readonly #store: StripeStore
   readonly #limits: RetentionLimits
   readonly #metrics: StripeMetrics
-  /** Chunks before it are gone, so that tombstones are not searched again. */
+  /** Chunks before this position are deleted. Scans start here to skip their tombstones. */
   #cleared: Position = 0
   /** The state is durable up to this entry. */
   #persisted = 0
-  /** Keys of records before this position are gone, and which of them have been looked at for a later one. */
+  /** The record key index is swept up to this position. `#sweptThrough` is the cursor of the sweep in progress. */
   #swept: Position = 0
   #sweptThrough: Buffer | undefined
-  /** No chunk before it has its records in the Raft log: a log that is compacted has very many such. */
+  /** No chunk before this position has records in the Raft log. Avoids rescanning the many such chunks of a compacted log. */
   #movedTo: Position = 0
   #replacements = 0
 
   constructor(machine: StripeMachine, limits: RetentionLimits, metrics: StripeMetrics) {
     this.#machine = machine
-    this.#store = must(machine.stored, 'only a log that is stored has something to retain')
+    this.#store = must(machine.stored, 'only a stored log has retention')
     this.#limits = limits
     this.#metrics = metrics
   }
 
   /**
-   * One round: removes all that is over the limits now, and the records in entries up to `through`. One at a time. `stopped` is asked between steps. Whether anything
-   * was given up.
+   * Runs one round: removes the records beyond the limits and those in entries up to `through`. Polls `stopped` between steps.
+   * Resolves with whether anything was released.
    */
   run(nowMs: number, stopped: () => boolean, through = 0): Promise<boolean> {
     return this.#machine.replacement.care(() => this.#run(nowMs, stopped, through))
@@ -57,7 +58,7 @@ export class Retention {
   async #run(nowMs: number, stopped: () => boolean, through: number): Promise<boolean> {
     this.#beginAnew()
     const { start, neededFrom } = this.#machine
-    // One that is filling lacks what lies between the records it has.
+    // A backfilling replica has gaps between its records.
     if (this.#machine.tables.holdings.own?.holding !== 'filling') {
       await this.#removeAll(nowMs, stopped, through)
       await this.#sweepKeys(stopped)
@@ -66,7 +67,7 @@ export class Retention {
     return this.#machine.start > start || this.#machine.neededFrom > neededFrom
   }
 
-  /** Another state of the log is there: what was found out about the one before does not hold. */
+  /** Discards the scan progress when the log's state has been replaced. */
   #beginAnew(): void {
     const { count } = this.#machine.replacement
     if (count === this.#replacements) return
@@ -76,7 +77,7 @@ export class Retention {
   }
 
   async #removeAll(nowMs: number, stopped: () => boolean, through: number): Promise<void> {
-    // What this replica is to have may change at any time: the next round sees to it.
+    // The replica can become partial at any time; the next round handles that.
     while (!stopped() && this.#machine.replacement.count === this.#replacements) {
       const givesUpAll = this.#givesUpAll
       const expired = await this.#expired(nowMs, through, givesUpAll)
@@ -87,7 +88,7 @@ export class Retention {
     }
   }
 
-  /** Removes what the index of keys has of records that are gone. Readers pass over it, so it may take several rounds. */
+  /** Deletes the key index entries of removed records. Readers skip stale entries, so the sweep may span several rounds. */
   async #sweepKeys(stopped: () => boolean): Promise<void> {
     const start = this.#givesUpAll ? this.#machine.tail.storedEnd : this.#machine.start
     if (start === this.#swept) return
@@ -105,7 +106,7 @@ export class Retention {
     }
   }
 
-  /** The oldest chunks, as far as they are over a limit or before the first position already. */
+  /** The oldest chunks that exceed a limit or are already before the log's first position. */
   async #expired(nowMs: number, through: number, givesUpAll: boolean): Promise<Chunk[]> {
     const { maxAgeMs, maxBytes } = this.#limits
     const bound = this.#bound(givesUpAll)
@@ -126,18 +127,18 @@ export class Retention {
     return this.#machine.tables.holdings.own?.holding === 'newest'
   }
 
-  /** Nothing is removed that the retained view or an archive may still lack, nor anything that is not in the store. */
+  /** Only records that have reached the store, the retained view and their archives may be removed. */
   #bound(givesUpAll: boolean): Position {
     if (givesUpAll) return this.#machine.tail.storedEnd
     return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom)
   }
 
-  /** Lets the Raft log of a log of type segment begin where its records do, when the start is durable (L28). */
+  /** Lets Raft compact a segment log up to its first remaining record, once the new start is durable. */
   async #release(): Promise<void> {
     if (this.#machine.entries === undefined) return
     const { writer, log } = this.#store
     const written = writer.writtenIndex
-    // A start after a power loss applies again what was not durable: at most what a round has brought.
+    // Limits the replay after a power loss to one round's worth of entries.
     if (written > this.#persisted) this.#persisted = await writer.persist()
     const { storedEnd } = this.#machine.tail
     const whole = await log.firstWholeChunk(Math.max(this.#machine.start, this.#movedTo))
@@ -145,7 +146,7 @@ export class Retention {
     this.#machine.releaseBefore(whole?.extent?.first ?? written + 1)
   }
 
-  /** `isElsewhere`: other replicas keep these records, so the log begins where it did. */
+  /** `isElsewhere`: other replicas keep these records, so the log's start does not move. */
   async #remove(chunks: readonly Chunk[], end: Position, isElsewhere: boolean): Promise<void> {
     const before = this.#machine.start
     if (end > before && !isElsewhere) {
@@ -169,7 +170,7 @@ export class Retention {
     this.#cleared = end
   }
 
-  /** For readers that come too late. */
+  /** Records the removal for lagging readers. */
   #note({ base, end, topicIds }: Chunk, start: Position): void {
     const { dictionary, removed } = this.#store
     const topics = topicIds.flatMap((id) => dictionary.byId(id)?.name ?? [])
@@ -182,7 +183,7 @@ export class Retention {
     await this.#store.writer.room()
   }
 
-  /** Drops topics that have no records any more. False when there may be others. */
+  /** Drops topics that have no records left. Returns false when more may remain. */
   #dropTopics(): boolean {
     const { dictionary, writer, log } = this.#store
     const dropped = dictionary.removeBefore(this.#machine.start, KEYS_STEP)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removes topics from the middle of a stored log. Each chunk is rewritten in the same write in which its runs go, so that the index says at every moment
-// exactly what may be read, and a crash leaves nothing to clear up. The bytes of a log of type segment are given back when their file goes.
+// Removes topics from the middle of a stored log. A chunk is rewritten in the same atomic write that deletes its runs, so the index is
+// always exact and a crash needs no cleanup. A segment log regains the disk space only when the file is deleted.
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -10,7 +10,7 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { sharesOf } from '../topic/topic-share.ts'
 
-/** Whether the run of a topic in a chunk goes. */
+/** Whether to remove a topic's run from a chunk. */
 export type RunChoice = (chunk: Chunk, topicId: number) => boolean
 
 export class RunRemoval {
@@ -24,25 +24,25 @@ export class RunRemoval {
     this.#metrics = metrics
   }
 
-  /** Nothing at or after it is removed: the retained view may still lack it, or the store. Never past what is committed. */
+  /** Records from this position on must stay: they may not have reached the store or the retained view. */
   get bound(): Position {
     return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo)
   }
 
   /**
-   * Removes these topics from the chunks, which are as the store has them now. From then on no read delivers their records; resolves when that is durable, with how many
-   * they were. One call at a time for each log.
+   * Removes the topics from the chunks, which must be current. Resolves with the number of records once the removal is durable. Calls
+   * for one log must not overlap.
    */
   remove(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<number> {
     return this.#remove(chunks, (_chunk, id) => topicIds.has(id), false)
   }
 
-  /** The same for runs that archives have: nobody loses them. Resolves with how many runs they were. */
+  /** Evicts local copies of archived runs, which is no loss to readers. Resolves with the number of runs. */
   removeCopies(chunks: readonly Chunk[], goes: RunChoice): Promise<number> {
     return this.#remove(chunks, goes, true)
   }
 
-  /** After copies were removed: the log begins with the first chunk that is left. */
+  /** Advances the log's start to the first chunk that remains after an eviction. */
   async raiseStart(): Promise<void> {
     const { start, archive } = this.#machine
     const bound = Math.min(this.bound, archive.thinnedTo, archive.awaitedFrom)
@@ -73,7 +73,7 @@ export class RunRemoval {
         count += records
         this.#note(chunk, must(doomed[at], 'each topic has a share'), records)
       })
-      // With the last topic goes what belongs to none: headers and names.
+      // Removing the last topic also frees the shared headers and names.
       const chunkBytes = left.length === 0 ? chunk.bytes : Math.min(topicBytes, chunk.bytes)
       for (const id of doomed) operations.push({ key: log.keys.run(id, chunk.base), value: undefined })
       operations.push({ key: log.keys.chunk(chunk.base), value: rewritten(chunk, left, chunkBytes) })

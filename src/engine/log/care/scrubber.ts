@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads everything that is stored again and again, slowly, so that damage is found while there may still be a copy (L29): the closed files of all logs, the records and
-// indexes of the engine's logs, and ranges of the store that others own. What is damaged is remembered by its place and told; it is never served, since each read checks it too.
+// Continuously re-reads stored data at a limited rate, to find corruption while a good copy may still exist. Covers closed Raft log
+// files, the engine's records and indexes, and other layers' ranges of the store. The scrubber only reports: corrupt data is never
+// served, because every read verifies checksums too.
 import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,17 +16,16 @@ import { type Chunk, isRecordKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import { type DamagedPart, damagedEntries, damagedRuns } from './chunk-survey.ts'
 
-/** Between two rounds. */
+/** The pause between rounds. */
 const ROUND_MS = 60_000
-/** A log costs a few reads however small it is, so the rest between two rounds grows with more logs than this. */
+/** Even an empty log costs a few reads, so the pause grows in proportion beyond this many logs. */
 const LOGS_OF_ROUND = 256
-/** What is read may run ahead of the rate by so much time, and so many bytes. */
+/** How far reading may run ahead of the rate limit. */
 const BURST_MS = 20
 const BURST_BYTES_MAX = 256 * 1024
 /** Chunks fetched, and pairs verified, in one step. */
 const CHUNKS_STEP = 64
 const PAIRS_STEP = 256
-/** Of a key, in a message. */
 const KEY_BYTES_SHOWN = 32
 
 /** Records that can't be read: those of some topics at positions [from, to). */
@@ -36,7 +36,7 @@ export interface DamagedRange {
   readonly topics: readonly string[]
 }
 
-/** Bytes of a file, with the entries of logs that may be among them. */
+/** A corrupt region of a file, and the log entries that it may contain. */
 export interface DamagedFile {
   readonly path: string
   readonly offset: number
@@ -44,14 +44,14 @@ export interface DamagedFile {
   readonly entries: readonly { readonly log: LogId; readonly from: number; readonly to: number }[]
 }
 
-/** What a verification of files has found. */
+/** The result of verifying the log files. */
 export interface FileScrub {
   readonly damaged: readonly DamagedFile[]
-  /** Index before which all entries of a log were read. */
+  /** By log, the index before which all entries were read. */
   readonly verified: ReadonlyMap<LogId, number>
 }
 
-/** What is verified beside the records of the engine. */
+/** The data to verify besides the engine's records. */
 export interface ScrubbedPlaces {
   /** Reads the closed files of all logs of the node; rejects when `pace` does. */
   files(pace: Pace): Promise<FileScrub>
@@ -72,24 +72,24 @@ export interface ScrubberPorts {
 }
 
 export class Scrubber {
-  /** Of logs that are stored. */
+  /** Stored logs only. */
   readonly #machines: StripeMachine[] = []
   readonly #places: ScrubbedPlaces
   readonly #ports: ScrubberPorts
   readonly #metrics: ScrubberMetrics
   /** By log, in the order of their positions. */
   readonly #damaged = new Map<LogId, readonly DamagedRange[]>()
-  /** What is damaged beside records, as of the last round: sentences, by what was verified. */
+  /** Descriptions of the corruption outside records that the last round found, by target. */
   readonly #damagedPlaces = new Map<string, readonly string[]>()
   readonly #positions = new Map<LogId, Position>()
   readonly #indexBytes = new Map<LogId, number>()
-  /** Under way. */
+  /** Chunk verifications in flight. */
   readonly #looks = new Set<Promise<unknown>>()
-  /** Logs in which a search is under way. */
+  /** Logs with an on-demand search in flight. */
   readonly #examined = new Set<LogId>()
   #bytesPerSecond = 0
   #running = false
-  /** Read and not paid for by waiting. */
+  /** Bytes read since the last rate-limit pause. */
   #owedBytes = 0
   #rounds: Promise<void> | undefined
   readonly #sleeper: Sleeper
@@ -101,7 +101,7 @@ export class Scrubber {
     this.#metrics = metrics
   }
 
-  /** 0 for not at all. */
+  /** A rate of 0 disables scrubbing. */
   start(bytesPerSecond: number): void {
     this.#running = true
     this.setRate(bytesPerSecond)
@@ -124,7 +124,7 @@ export class Scrubber {
     this.#machines.push(machine)
   }
 
-  /** The log is gone, and what was damaged of it too. Resolves when nothing of it is being read any more. */
+  /** Forgets a deleted log and its findings. Resolves when no read of the log is in flight. */
   async forget(machine: StripeMachine): Promise<void> {
     this.#machines.splice(this.#machines.indexOf(machine), 1)
     this.#damaged.delete(machine.log)
@@ -134,12 +134,12 @@ export class Scrubber {
     await Promise.allSettled(this.#looks)
   }
 
-  /** Damaged records as far as they are known, without what retention has removed. */
+  /** The known corrupt ranges, except those that retention has removed. */
   get damaged(): readonly DamagedRange[] {
     return this.#whole.flatMap(({ log, start }) => this.damagedIn(log).filter(({ to }) => to > start))
   }
 
-  /** The others are read elsewhere. */
+  /** Partial replicas have no records to verify. */
   get #whole(): readonly StripeMachine[] {
     return this.#machines.filter(({ isPartial }) => !isPartial)
   }
@@ -148,22 +148,22 @@ export class Scrubber {
     return this.#damaged.get(log) ?? []
   }
 
-  /** Whatever else is damaged: files and values, a sentence for each. */
+  /** One description for each corrupt file or non-record value. */
   get damagedPlaces(): readonly string[] {
     return [...this.#damagedPlaces.values()].flat()
   }
 
-  /** Bytes by which the records of a log are found, as of the last round; 0 before there was one. */
+  /** The size of a log's index as of the last round; 0 before the first round. */
   indexBytes(log: LogId): number {
     return this.#indexBytes.get(log) ?? 0
   }
 
-  /** Everything before it has been looked at in this round. */
+  /** The position up to which the current round has verified the log. */
   position(log: LogId): Position {
     return this.#positions.get(log) ?? 0
   }
 
-  /** A reader that began at `from` has met damage: looks for it there at once, whatever the rate is. One search of a log at a time. */
+  /** Locates the corruption that a read from `from` hit, ignoring the rate limit. Runs one search per log at a time. */
   examine(log: LogId, from: Position): void {
     const machine = this.#whole.find((candidate) => candidate.log === log)
     if (machine === undefined || this.#examined.has(log)) return
@@ -174,14 +174,14 @@ export class Scrubber {
     )
   }
 
-  /** Looks again at [from, to), in which damage was removed. */
+  /** Verifies [from, to) again after corrupt records were removed. */
   async lookAgain(machine: StripeMachine, from: Position, to: Position): Promise<void> {
     const kept = this.damagedIn(machine.log).filter((range) => range.to < from || range.from > to)
     this.#damaged.set(machine.log, kept)
     for (const chunk of await chunksOf(machine, Math.max(0, from - 1), to + 1)) await this.#look(machine, chunk)
   }
 
-  /** Goes on to the first damage. */
+  /** Scans up to the first corrupt chunk. */
   async #find(machine: StripeMachine, from: Position): Promise<void> {
     for (let at = Math.max(from, machine.start); ; ) {
       const chunks = await chunksOf(machine, at, Number.MAX_SAFE_INTEGER)
@@ -218,7 +218,7 @@ export class Scrubber {
     this.#metrics.rounds.add(1)
   }
 
-  /** Looks at the chunks of a log. The entries of one of type segment are whole if they are before `verifiedBefore` and not among the suspects. */
+  /** Verifies a log's chunks. Skips those whose entries passed the file check: before `verifiedBefore` and not among `suspects`. */
   async #walk(machine: StripeMachine, verifiedBefore: number, suspects: DamagedFile['entries']): Promise<void> {
     const { log } = machine
     const areWhole = ({ base, end, extent }: Chunk): boolean =>
@@ -241,7 +241,7 @@ export class Scrubber {
     }
   }
 
-  /** Verifies a chunk and notes what it finds. Whether there is damage. */
+  /** Verifies a chunk and records the findings. Resolves with whether the chunk is corrupt. */
   async #look(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
     // The files of a log that was removed since its chunks were listed are closed, or about to be.
     if (!this.#machines.includes(machine)) return false
@@ -275,7 +275,7 @@ export class Scrubber {
     }
   }
 
-  /** Verifies the values by which the records of a log are found: of one of type rocksdb the runs are records, and looked at as such. */
+  /** Verifies a log's index and tables. The runs of a rocksdb log are records, which `#walk` covers. */
   async #verifyIndex(machine: StripeMachine): Promise<void> {
     const { log, stored } = machine
     const { keys } = must(stored, 'only stored logs are scrubbed').log
@@ -307,7 +307,7 @@ export class Scrubber {
     return { bytes, damaged }
   }
 
-  /** Replaces what was said of a place. What is new is logged. */
+  /** Replaces the findings for a target, and logs the new ones. */
   #tell(name: string, found: readonly string[]): void {
     const known = this.#damagedPlaces.get(name) ?? []
     const sentences = found.map((what) => `${name}: ${what}`)
@@ -328,7 +328,7 @@ export class Scrubber {
         await this.#sleeper.sleep(waitMs)
       }
     }
-    if (!this.#running) throw new PlatformError(ERROR_CODES.stopping, 'the verification of stored data ends with the node')
+    if (!this.#running) throw new PlatformError(ERROR_CODES.stopping, 'scrubbing stopped because the node is shutting down')
   }
 
   /** While the rate is 0 nothing more is read. */

@@ -1,22 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// Retention of the logs of type segment. Their records are in files that all of them share, and a file goes when no log needs it: by age each log gives
-// up its own oldest, and over the bytes those logs give up records that hold the oldest file, however few they are.
+// Retention for segment logs that share files. A file is deleted when no log needs it. Each log applies the age limit itself; above
+// the size limit, every log that pins the oldest file drops its records there, however few they are.
 import type { LogId } from '#contract/client/engine-client'
 import type { Retention } from './retention.ts'
 
-/** The files that the logs of type segment share. */
+/** The files that segment logs share. */
 export interface SegmentStore {
-  /** What the files hold, and the logs that keep the oldest of them from going, with the last of their entries in those. `bytes`: so many are to go, or one file. */
+  /**
+   * Reports disk usage and the logs that pin the oldest files, each with its last entry there. Covers enough files to free `bytes`, or
+   * one file.
+   */
   pressure(bytes?: number): SegmentPressure
-  /** Lets every log begin where it is needed from, and removes the files that no log needs. */
+  /** Compacts each Raft log up to its first needed entry, and deletes the files that no log needs. */
   reclaim(): Promise<void>
-  /** Goes on in a new file, so that the one before can go. */
+  /** Rolls over to a new file, so that the current one can be deleted. */
   beginFile?(): Promise<void>
 }
 
 export interface SegmentPressure {
   readonly bytes: number
-  /** Bytes that were ever removed: what is held can grow meanwhile. */
+  /** Cumulative bytes deleted. `bytes` cannot show progress, because appends continue meanwhile. */
   readonly freedBytes: number
   readonly holders: readonly { readonly log: LogId; readonly through: number }[]
 }
@@ -33,7 +36,7 @@ export class SegmentRetention {
     this.#bytesMax = bytesMax
   }
 
-  /** One round. Ends early when nothing can be given up: values that meta has not taken yet hold their records. */
+  /** Runs one round. Ends early when nothing can be released, for example while retained messages have not reached the metadata. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     for (const retention of this.#retentions.values()) await retention.run(nowMs, stopped)
     await this.#store.reclaim()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removes old records of single topics from a stored log, by age and by bytes, and whole topics. It walks the chunks that are new, or newly too old,
-// since its last round: topics of which nothing changes cost nothing.
+// Per-topic retention by age and size, and topic deletion, in a stored log. A round scans only the chunks that were written or have
+// expired since the last one, so idle topics cost nothing.
 import { must } from '#base/assert'
 import { FilterList } from '#base/collection/filter-list'
 import type { Position } from '#contract/client/engine-client'
@@ -10,10 +10,10 @@ import type { Topic } from '../topic/topic.ts'
 import { sharesOf } from '../topic/topic-share.ts'
 import type { RunRemoval } from './run-removal.ts'
 
-/** Chunks looked at in one step. */
+/** Chunks scanned in one step. */
 const CHUNKS_STEP = 64
 
-/** Limits of the topics that match; of several that match, the first decides alone. */
+/** Retention limits for the topics that match a filter. Only the first matching entry applies. */
 export interface TopicLimits {
   readonly filter: string
   /** Older records are removed; 0 for no limit. */
@@ -27,7 +27,7 @@ export class TopicRetention {
   readonly #store: StripeStore
   readonly #removal: RunRemoval
   #limits = new FilterList<TopicLimits>([])
-  /** Chunks before it are without what was too old, for each limit on age. */
+  /** For each age limit, the position before which expired records are already removed. */
   #agedTo = new Map<number, Position>()
   /** The runs of each topic with a limit on bytes, in the chunks before `countedTo`. */
   #ledgers = new Map<number, RunLedger>()
@@ -36,11 +36,11 @@ export class TopicRetention {
 
   constructor(machine: StripeMachine, removal: RunRemoval) {
     this.#machine = machine
-    this.#store = must(machine.stored, 'only a log that is stored has something to retain')
+    this.#store = must(machine.stored, 'only a stored log has retention')
     this.#removal = removal
   }
 
-  /** One round. Other limits than those of the last round begin anew. `stopped` is asked between steps. */
+  /** Runs one round, from scratch if the limits have changed. Polls `stopped` between steps. */
   run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
     return this.#machine.replacement.care(() => this.#run(limits, nowMs, stopped))
   }
@@ -59,15 +59,15 @@ export class TopicRetention {
       this.#countedTo = 0
     }
     for (const topic of [...this.#machine.tables.topicDeletions.pending.keys()]) if (!stopped()) await this.#removeTopic(topic)
-    // One pass for each age, however many tables name it.
+    // One pass per distinct age limit.
     const agesMs = new Set(limits.items.map(({ maxAgeMs }) => maxAgeMs))
     for (const maxAgeMs of agesMs) if (maxAgeMs > 0) await this.#removeOld(maxAgeMs, nowMs - maxAgeMs, stopped)
     if (limits.items.some(({ maxBytes }) => maxBytes > 0)) await this.#removeExcess(stopped)
   }
 
   /**
-   * Removes what there is of a topic now, damaged or not, and the topic; of one that was removed on all replicas, what there was of it then. False when the log does not know it.
-   * What is not in the retained view yet is left.
+   * Removes a topic and its records, including corrupt ones. A replicated deletion covers only the records before its position.
+   * Records that have not reached the retained view stay. Resolves with false for an unknown topic.
    */
   removeTopic(name: string): Promise<boolean> {
     return this.#machine.replacement.care(() => this.#removeTopic(name))
@@ -93,7 +93,7 @@ export class TopicRetention {
       cleared = early?.base ?? chunks.at(-1)?.end ?? bound
     }
     if (doomedTo !== undefined && cleared >= doomedTo) this.#forgetDoomed(name, doomedTo)
-    // The chunk that it is too early for may list the topic, and so may those that have come meanwhile.
+    // The topic still has records in chunks that cannot be removed yet, or that were written meanwhile.
     if (topic.last >= cleared) return true
     this.#store.dictionary.remove(topic)
     this.#store.writer.add([{ key: this.#store.log.keys.topic(name), value: undefined }], 0)
@@ -101,7 +101,10 @@ export class TopicRetention {
     return true
   }
 
-  /** Of a replica that is partial: its records are with others. That the topic is removed stays known until all records are here. False when it is not known, or has come again. */
+  /**
+   * On a partial replica, drops only the topic's name; the deletion stays pending until the replica is full. Returns false if the
+   * topic is unknown or has newer records.
+   */
   #forgetName(name: string): boolean {
     const topic = this.#store.dictionary.byName(name)
     if (topic === undefined || topic.last >= (this.#machine.tables.topicDeletions.pending.get(name) ?? 0)) return false
@@ -110,7 +113,7 @@ export class TopicRetention {
     return true
   }
 
-  /** Unless the topic was removed once more meanwhile. */
+  /** Does nothing if the topic was deleted again meanwhile. */
   #forgetDoomed(name: string, end: Position | undefined): void {
     if (end === undefined || this.#machine.tables.topicDeletions.pending.get(name) !== end) return
     this.#store.writer.add([this.#machine.tables.topicDeletions.complete(name)], 0)
@@ -132,7 +135,7 @@ export class TopicRetention {
     }
   }
 
-  /** Counts what is new, and removes the oldest of the topics that have too much. */
+  /** Accounts for new chunks, and removes the oldest runs of topics that exceed their size limit. */
   async #removeExcess(stopped: () => boolean): Promise<void> {
     for (const id of this.#ledgers.keys()) if (this.#store.dictionary.byId(id) === undefined) this.#ledgers.delete(id)
     while (!stopped()) {
@@ -185,7 +188,7 @@ export class TopicRetention {
   }
 }
 
-/** Where the runs of a topic are, and their bytes, the oldest first. */
+/** The base positions and sizes of a topic's runs, oldest first. */
 class RunLedger {
   #bases: Position[] = []
   #sizes: number[] = []
@@ -197,7 +200,7 @@ class RunLedger {
     this.#bytes += sizeBytes
   }
 
-  /** Strikes out what lies before `start`, then the oldest while there are more than `bytesMax`; returns the bases of the latter. The newest run stays. */
+  /** Drops the runs before `start`, then the oldest runs beyond `bytesMax`, whose bases it returns. The newest run always stays. */
   takeExcess(start: Position, bytesMax: number): readonly Position[] {
     const excess: Position[] = []
     let struck = 0

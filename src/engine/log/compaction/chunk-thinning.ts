@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goes through the messages in the chunks of a log of type segment, and rewrites chunks with the messages that stay. These move into the store (as references that hold their records,
-// reference.ts), in the write that changes their chunk, so a crash leaves each chunk as it was or as it is to be. Chunks move in the order of the log: snapshots rely on that.
+// Rewrites the chunks of a segment log with only the messages that survive compaction. The survivors move into the store as inline
+// references (reference.ts), atomically with their chunk, so a crash never leaves a chunk half rewritten. Chunks move in log order,
+// which snapshots rely on.
 
 import { must } from '#base/assert'
 import { type Sliced, Slicer } from '#base/pace/slicer'
@@ -14,20 +15,19 @@ import { type Chunk, encodeChunk } from '../store/key-layout.ts'
 import { encodeHeld } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
-/** One step takes so many chunks, and no further one when it has so many bytes. */
+/** A step ends when it reaches either limit. */
 const STEP = { chunks: 256, bytes: 1024 * 1024 } as const
 
 export type Keeps = (position: Position, key: MessageKey | undefined, isTombstone: boolean) => boolean
 
-/** What a step has done. */
 export interface Thinned {
   readonly keptBytes: number
-  /** Bytes that were in the files of the log, and that the store had before. */
+  /** The original bytes of the rewritten chunks, by whether they were in the log's files or in the store. */
   readonly leftFilesBytes: number
   readonly leftStoreBytes: number
 }
 
-/** The callers have the care of the log (`Replacement.care`). All methods reject with dataDamaged. */
+/** Call only within `Replacement.runExclusive`. All methods reject with dataDamaged. */
 export class ChunkThinning {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
@@ -42,7 +42,7 @@ export class ChunkThinning {
     this.#slicer = new Slicer(clock)
   }
 
-  /** The first chunks that have positions in [from, to), as many as make a step. */
+  /** One step's worth of the chunks that overlap [from, to). */
   async next(from: Position, to: Position): Promise<readonly Chunk[]> {
     const { log } = this.#store
     const chunks = from < to ? await log.chunks(await log.chunkBaseAt(Math.max(from, this.#machine.start)), to, STEP.chunks) : []
@@ -53,7 +53,7 @@ export class ChunkThinning {
     })
   }
 
-  /** Shows each message of the chunks to `visit`, in order. */
+  /** Visits each message of the chunks, in order. */
   async look(chunks: readonly Chunk[], visit: (position: Position, key: MessageKey | undefined) => void): Promise<void> {
     const cursor = new RecordCursor()
     const keeps = (delta: number, key: MessageKey | undefined): boolean => {
@@ -68,7 +68,7 @@ export class ChunkThinning {
     }
   }
 
-  /** Leaves in the chunks what `keeps` says. Resolves when that is durable: from then on anybody may let their entries go. */
+  /** Keeps only the messages that `keeps` accepts. Resolves when that is durable and the Raft entries may be released. */
   async thin(chunks: readonly Chunk[], keeps: Keeps): Promise<Thinned> {
     const batches = await this.#read(chunks)
     const operations: KvOperation[] = []
@@ -93,7 +93,7 @@ export class ChunkThinning {
     return thinned
   }
 
-  /** What stays of a chunk; undefined for nothing. Records keep their positions and their counts. */
+  /** Builds the run of a chunk's survivors, if there are any. Records keep their positions and counts. */
   async #runOf(chunk: Chunk, batches: readonly RecordBatch[], keeps: Keeps): Promise<{ run: RecordBatch | undefined; isChanged: boolean }> {
     const builder = this.#builder
     const cursor = new RecordCursor()

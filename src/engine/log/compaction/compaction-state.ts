@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// How far one replica has compacted its log. It belongs to the records that this replica has, so it is in no snapshot, and goes when they are fetched anew.
+// The compaction progress of one replica. It describes local records, so snapshots omit it and a backfill resets it.
 //
 //   value := clean to u64 | clean bytes u64 | (first position u64 | end position u64 | time u64)*
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { Position } from '#contract/client/engine-client'
 import { damaged } from '../store/key-layout.ts'
 
-/** Tombstones at positions from `first` to before `end`. The messages that they replace went at `sinceMs`, or earlier. */
+/** A range [first, end) with tombstones. The messages that they delete were removed by `sinceMs`. */
 export interface Tombstones {
   readonly first: Position
   readonly end: Position
@@ -14,9 +14,9 @@ export interface Tombstones {
 }
 
 export interface CompactionState {
-  /** Before this position no key is there twice. */
+  /** No key occurs twice before this position. */
   readonly cleanTo: Position
-  /** What was left of the log before it. */
+  /** The size of the log before `cleanTo`. */
   readonly cleanBytes: number
   /** Ascending, and all before `cleanTo`. */
   readonly tombstones: readonly Tombstones[]

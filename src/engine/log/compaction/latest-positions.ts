@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The latest position of each key in a stretch of a log, in memory of a fixed size. Keys are known by 128 bits of hash, as in Kafka's cleaner: chance does not make two keys
-// equal, and a producer who makes them so on purpose could as well write to the key itself.
+// A fixed-size map from each key to its latest position, like the offset map of Kafka's log cleaner. Keys are identified by a 128-bit
+// hash. Accidental collisions are negligible, and a producer that crafts one could equally overwrite the key itself.
 import type { Position } from '#contract/client/engine-client'
 import type { MessageKey } from '#contract/client/partition-client'
 
@@ -19,7 +19,7 @@ export class LatestPositions {
   readonly #hash = new Uint32Array(4)
   #room: number
 
-  /** For so many keys at positions from `base` on. `seed` keeps producers from knowing which keys crowd the same slots. */
+  /** Holds `keyCount` keys at positions from `base` on. `seed` prevents hash flooding by producers. */
   constructor(base: Position, keyCount: number, seed: number) {
     const slotCount = 2 ** Math.ceil(Math.log2(Math.max(1, keyCount) / LOAD_MAX))
     this.#base = base
@@ -29,7 +29,7 @@ export class LatestPositions {
     this.#room = Math.max(1, keyCount)
   }
 
-  /** Positions ascend. False when there is no room. */
+  /** Positions must ascend. Returns false when the map is full. */
   set(key: MessageKey, position: Position): boolean {
     const at = this.#slotOf(key)
     if (position - this.#base > DISTANCE_MAX) return false
@@ -61,10 +61,7 @@ export class LatestPositions {
   }
 }
 
-/**
- * Takes the key in by words, the last one filled up with zeros, with two rounds of the HalfSipHash permutation for each and eight at the end. The four words of its state
- * are the hash.
- */
+/** Absorbs the zero-padded key with two HalfSipHash rounds per word and eight final rounds. The four state words are the hash. */
 function hashKey({ bytes, start, end }: MessageKey, seed: number, hash: Uint32Array): void {
   let a = seed
   let b = end - start

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compacts one replica of a log of packed records, so that of each key the latest message stays (D-806). A pass learns the latest position of the keys that have come since the
-// last one, as many as there is memory for, and then goes through the log from its start. It may end at any step: the next one begins with the same keys again.
+// Key compaction for one replica of a log of packed records (D-806). A pass maps the keys written since the last pass to their latest
+// positions, as far as memory allows, and then rewrites the log from its start. A pass can be aborted between steps; the next one
+// starts with the same keys.
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
@@ -16,22 +17,22 @@ import { KEYS_MAX, LatestPositions } from './latest-positions.ts'
 import { Survivors } from './survivors.ts'
 
 const CHUNKS_STEP = 1000
-/** Files are given back during a pass when so much has left them, and the store is told to give back room when so much has been replaced in it. */
+/** Disk space is reclaimed after this many bytes have moved out of the files, or were overwritten in the store. */
 const RECLAIM_BYTES = 64 * 1024 * 1024
 
 export interface CompactionParts {
   readonly kv: Pick<Kv, 'get' | 'compact'>
   readonly clock: Clock
-  /** Of this log alone. */
+  /** The files that belong to this log alone. */
   readonly files: SegmentStore
-  /** Keys that one pass learns. */
+  /** The maximum number of keys per pass. */
   readonly keysMax?: number
 }
 
-/** Runs a step of a pass when no other upkeep is under way. Resolves with undefined instead, when the pass is to end. */
+/** Runs one step of a pass, exclusive of other maintenance. Resolves with undefined when the pass must abort. */
 export type Step = <Result>(work: () => Promise<Result>) => Promise<Result | undefined>
 
-/** What has come since the last pass, and is old enough for the next one. */
+/** The part of the log that was written since the last pass and is old enough to compact. */
 interface Dirty {
   to: Position
   bytes: number
@@ -44,7 +45,7 @@ export class LogCompaction {
   readonly #parts: CompactionParts
   #state = NEVER_COMPACTED
   #dirty = dirtyAfter(NEVER_COMPACTED)
-  /** Of the log, when the state was read. */
+  /** The log's replacement count when the state was loaded. */
   #replacements = -1
 
   constructor(machine: StripeMachine, parts: CompactionParts) {
@@ -53,7 +54,7 @@ export class LogCompaction {
     this.#parts = parts
   }
 
-  /** Makes passes, if one is due, until what was old enough at their beginning is compacted. Resolves with the bytes that have gone. Rejects with dataDamaged. */
+  /** If compaction is due, runs passes until the dirty range is clean. Resolves with the bytes removed. Rejects with dataDamaged. */
   async run(rules: Compaction, format: PackedFormat, upkeep: Step): Promise<number> {
     const machine = this.#machine
     const { count } = machine.replacement
@@ -84,7 +85,7 @@ export class LogCompaction {
     return true
   }
 
-  /** Adds the chunks to what is dirty that have become old enough. A log at rest costs no read. False when the pass is to end. */
+  /** Extends the dirty range by the chunks that are now old enough. An idle log costs no read. False when the pass must abort. */
   async #survey({ lagMinMs }: Compaction, step: Step): Promise<boolean> {
     const { log } = this.#store
     const dirty = this.#dirty
@@ -107,7 +108,7 @@ export class LogCompaction {
   #isDue({ dirtyRatioMin, lagMaxMs = Number.POSITIVE_INFINITY, tombstoneMs }: Compaction): boolean {
     const nowMs = this.#parts.clock.realtime()
     const { bytes, oldestMs } = this.#dirty
-    // Retention may have removed some since.
+    // Retention may have removed clean records since the last pass.
     const allBytes = Math.min(this.#state.cleanBytes + bytes, this.#store.writer.storedBytes)
     if (bytes > 0 && (bytes >= dirtyRatioMin * allBytes || oldestMs <= nowMs - lagMaxMs)) return true
     return this.#state.tombstones.some(({ first, sinceMs }) => sinceMs <= nowMs - tombstoneMs && first < this.#machine.end - 1)
@@ -119,7 +120,7 @@ export class LogCompaction {
     return true
   }
 
-  /** Resolves with the bytes that have gone; with undefined when it has ended early. */
+  /** Resolves with the bytes removed, or undefined when aborted. */
   async #pass(
     { tombstoneMs, lagMaxMs = Number.POSITIVE_INFINITY }: Compaction,
     dirtyTo: Position,
@@ -160,7 +161,7 @@ export class LogCompaction {
     })
   }
 
-  /** The latest positions of the keys from the last pass on, and where they end: at `dirtyTo`, or where there was no room for a further key. */
+  /** Maps the dirty keys to their latest positions. `to` is `dirtyTo`, or the position at which the map became full. */
   async #learn(dirtyTo: Position, thinning: ChunkThinning, step: Step): Promise<{ latest: LatestPositions; to: Position } | undefined> {
     const { clock, keysMax = KEYS_MAX } = this.#parts
     const base = Math.min(Math.max(this.#state.cleanTo, this.#machine.start), dirtyTo)
@@ -180,7 +181,7 @@ export class LogCompaction {
     return { latest, to }
   }
 
-  /** All chunks before `movedTo` are in the store, durably: the Raft log may begin with the first record that is still in it. */
+  /** Releases the Raft entries of the chunks before `movedTo`, which are durable in the store. */
   async #reclaim(movedTo: Position): Promise<void> {
     const { writer, log } = this.#store
     const written = writer.writtenIndex

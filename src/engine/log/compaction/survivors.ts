@@ -1,36 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides in one pass of compaction which messages stay, and notes where tombstones are among them.
+// Decides which messages survive a compaction pass, and tracks the surviving tombstones.
 import type { Position } from '#contract/client/engine-client'
 import type { MessageKey } from '#contract/client/partition-client'
 import type { Tombstones } from './compaction-state.ts'
 import type { LatestPositions } from './latest-positions.ts'
 
-/** Stretches of tombstones that have a time of their own. Each may cost a pass over the log when its time is over. */
+/** Bounds the tombstone ranges with separate timestamps, because each can trigger a pass when it expires. */
 const STRETCHES_MAX = 8
 
 export interface SurvivorRules {
-  /** Of the keys that have come since the last pass and before `to`. */
+  /** The keys written between the last pass and `to`. */
   readonly latest: LatestPositions
   /** Messages from here on stay. */
   readonly to: Position
-  /** The last message of the log stays, whatever it is: else no reader would ever get to the end. */
+  /** The log's last message always stays; otherwise a consumer could never reach the end offset. */
   readonly last: Position
-  /** As the last pass has left them. */
+  /** The tombstone ranges that the last pass left. */
   readonly tombstones: readonly Tombstones[]
-  /** Tombstones go that have been all that is left of their keys since this time. */
+  /** Tombstones whose `sinceMs` is at or before this time are removed. */
   readonly expiredMs: number
 }
 
 export class Survivors {
   readonly #rules: SurvivorRules
-  /** The first tombstone that stays of each stretch, and behind them that of the new one. */
+  /** The first surviving tombstone of each existing range, followed by that of the new range. */
   readonly #firsts: (Position | undefined)[] = []
 
   constructor(rules: SurvivorRules) {
     this.#rules = rules
   }
 
-  /** Asked in the order of the log. A message without a key stays. */
+  /** Must be called in log order. A message without a key stays. */
   keeps(position: Position, key: MessageKey | undefined, isTombstone: boolean): boolean {
     const { latest, to, last, tombstones, expiredMs } = this.#rules
     if (position >= to || key === undefined) return true
@@ -43,7 +43,7 @@ export class Survivors {
     return true
   }
 
-  /** Those that have stayed, when the pass ends at `nowMs`. Beyond the limit the newest ones share the later time. */
+  /** The surviving tombstone ranges of a pass that ends at `nowMs`. Beyond the limit, the newest two merge under the later time. */
   tombstones(nowMs: number): readonly Tombstones[] {
     const stretches = [...this.#rules.tombstones, { end: this.#rules.to, sinceMs: nowMs }].flatMap(({ end, sinceMs }, at) => {
       const first = this.#firsts[at]

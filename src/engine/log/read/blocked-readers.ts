@@ -1,32 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which readers can't go on because the next record they are owed is damaged: nothing is skipped in silence (E6), so somebody must be able to see whom it holds up.
+// Tracks the readers that are blocked by a corrupt record. Records are never skipped silently, so operators need to see who is stuck.
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { DamagedRange } from '../care/scrubber.ts'
 
-/** Readers remembered; the first ones are forgotten. */
+/** Beyond this many readers, the oldest are forgotten. */
 const READERS_MAX = 10_000
 
 export interface BlockedReader {
-  /** As it names itself: a client, or a shared group. */
+  /** The name of a client or a shared subscription. */
   readonly reader: string
   readonly log: LogId
-  /** Everything before it was read. */
+  /** The position at which the failed read started. */
   readonly position: Position
-  /** When it was held up first at this position, ms since 1970. */
+  /** When the reader was first blocked at this position, ms since 1970. */
   readonly sinceMs: number
 }
 
 export class BlockedReaders {
   readonly #clock: Clock
-  /** By log and name, the first ones first. */
+  /** By log and name, oldest first. */
   readonly #readers = new Map<string, BlockedReader>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** A read from `position` on has met damage. */
+  /** Records that a read from `position` hit corruption. */
   note(reader: string, log: LogId, position: Position): void {
     const key = keyOf(reader, log)
     if (this.#readers.get(key)?.position === position) return
@@ -37,12 +37,12 @@ export class BlockedReaders {
     }
   }
 
-  /** A read has met none. */
+  /** Records a successful read. */
   clear(reader: string, log: LogId): void {
     if (this.#readers.size > 0) this.#readers.delete(keyOf(reader, log))
   }
 
-  /** Those that have one of these ranges before them. */
+  /** The readers that have yet to pass one of these ranges. */
   before(damaged: readonly DamagedRange[]): readonly BlockedReader[] {
     const isHeldUp = ({ log, position }: BlockedReader): boolean => damaged.some((range) => range.log === log && range.to > position)
     return [...this.#readers.values()].filter(isHeldUp)

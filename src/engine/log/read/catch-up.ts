@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads of one log that cost what matches, not what is stored (D6): from what there is of the matching topics, from the chunks when there are too many
-// of those, and from the tail where the store ends. Every call does a bounded amount of work and says where to go on.
+// Filtered reads of one log, whose cost follows the matching records rather than the log's size. A read uses the per-topic index,
+// scans the chunks when too many topics match, and continues in the in-memory tail. Each call does bounded work and returns the
+// position to resume from.
 import { must } from '#base/assert'
 import type { Counter } from '#base/port/metrics'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
@@ -18,35 +19,35 @@ import { RecentChunks } from './recent-chunks.ts'
 import { RecordSelection, type Wanted } from './record-selection.ts'
 import type { Unpacker } from './unpacker.ts'
 
-/** More matching topics than this are not merged run by run: the log is gone through by its chunks. */
+/** With more matching topics, the read scans chunks instead of merging the topics' runs. */
 const TOPICS_MAX = 256
-/** So many matching topics in one chunk are read together with the chunks that follow, rather than each on its own. */
+/** A chunk with more matching topics is dense: scanning the following chunks is cheaper than reading each topic. */
 const DENSE_TOPICS = 8
-/** Matching topics that are read each on its own, even where a chunk has not much else. */
+/** Up to this many matching topics are always read individually. */
 const SINGLE_TOPICS = 2
-/** Chunks, and topics in them, that one read looks at. */
+/** The maximum number of chunks, and of topics in them, that one read scans. */
 const CHUNKS_LOOKED_MAX = 512
 const CHUNK_TOPICS_LOOKED_MAX = 16_384
-/** Chunks that a read looks at first: a session takes about as much at a time. */
+/** The first page of a chunk scan, which is about what a session consumes at a time. */
 const CHUNKS_FIRST = 4
-/** Of a partition, whose readers take a mebibyte at a time, unless its chunks are known to be so large that fewer will do. */
+/** The largest first page for a partition, whose consumers fetch 1 MiB at a time. */
 const CHUNKS_FIRST_OF_PARTITION = 20
-/** Chunks whose runs are fetched together at most, as long as their bytes are wanted. */
+/** The maximum number of chunks whose runs are fetched together. */
 const CHUNKS_FETCHED_MAX = 16
-/** Batches of the tail that one read looks at. */
+/** The maximum number of tail batches that one read scans. */
 const TAIL_LOOKED_MAX = 2048
 
-/** What a log shows to its readers. */
+/** The view of a log that reads need. */
 export interface ReadableLog {
   readonly log: LogId
-  /** The log was removed: there is nothing to be read, whatever fails. */
+  /** The log was deleted: reads return nothing and ignore errors. */
   readonly isAbandoned: boolean
   readonly replacement: Replacement
   readonly start: Position
   readonly missedBefore: Position
-  /** Entries of the Raft log before it may be gone. */
+  /** Raft entries before this index may have been compacted. */
   readonly neededFrom: number
-  /** Throws notReady when records from there on are with other nodes. */
+  /** Throws notReady when records from this position on must be read from another node. */
   requireHeld(from: Position): void
   readonly tail: Tail
   /** Undefined for a log that is only in memory. */
@@ -68,7 +69,7 @@ export interface PlanCounters {
   readonly tail: Counter
 }
 
-/** One read under way. */
+/** The state of one read. */
 interface Progress {
   readonly filters: FilterSet
   readonly bytesMax: number
@@ -76,9 +77,9 @@ interface Progress {
   batches: RecordBatch[]
   bytes: number
   records: number
-  /** Everything before it has been looked at. */
+  /** The next position to scan. */
   at: Position
-  /** Work of this call is used up. */
+  /** The read has reached one of its limits. */
   full: boolean
 }
 
@@ -104,7 +105,7 @@ export class CatchUp {
     return this.#planCounts
   }
 
-  /** `request.from` past the end reads from the end: the log has lost what was there. Rejects with dataDamaged. */
+  /** A `request.from` past the end, which implies that the log lost records, reads from the end. Rejects with dataDamaged. */
   read(request: Omit<ReadRequest, 'log'>, filters = new FilterSet(request.filters)): Promise<ReadResult> {
     const { from, bytesMax, recordsMax, asStored = false } = request
     return this.readMatching(filters, from, bytesMax, recordsMax, asStored)
@@ -130,11 +131,11 @@ export class CatchUp {
         else await this.#readStored(progress, asStored).catch((error: unknown) => this.#unlessMoot(error, count))
       }
       if (this.#log.isAbandoned) return { batches: [], next: from, atEnd: true, from }
-      // Retention, or eviction, may have taken away what lay ahead: then what was found may be incomplete.
+      // Retention or eviction may have overtaken the read and left the result incomplete.
       if (this.#firstFrom(from) !== first || replacement.count !== count) continue
       // Records may have moved into the store, and their entries may have gone before they were read.
       if (this.#log.neededFrom !== neededFrom) continue
-      // This replica may have let go of what was read.
+      // The replica may have become partial during the read.
       this.#log.requireHeld(from)
       if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first)
       const result = {
@@ -148,7 +149,7 @@ export class CatchUp {
     }
   }
 
-  /** The messages at exactly these positions, ascending, that are still there. */
+  /** Fetches the messages that still exist at these ascending positions. */
   async fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
     for (;;) {
       const { neededFrom } = this.#log
@@ -157,7 +158,7 @@ export class CatchUp {
     }
   }
 
-  /** What was read before the log was replaced, or filled anew, is of no account. */
+  /** Drops the cached chunk boundaries after a snapshot or a backfill. */
   forget(): void {
     this.#recent.clear()
   }
@@ -185,7 +186,7 @@ export class CatchUp {
     return batches
   }
 
-  /** Replaces what was found by its messages from `first` on, as many as the reader takes. */
+  /** Replaces packed records in the result by their messages from `first` on, within the read's limits. */
   async #unpack(progress: Progress, first: Position): Promise<void> {
     const { bytesMax, recordsMax } = progress
     const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
@@ -203,7 +204,7 @@ export class CatchUp {
     return entry !== undefined && entry.base <= position ? entry : undefined
   }
 
-  /** What was removed from the beginning is told of only as far as somebody was owed it. */
+  /** Reports records removed from the start of the log as lost, but only where a consumer may have needed them. */
   lossBefore(filters: FilterSet, from: Position, first: Position): Pick<ReadResult, 'from' | 'lost'> {
     if (this.#log.stored === undefined || first <= from) return { from: first }
     const to = Math.min(first, Math.max(from, this.#log.missedBefore))
@@ -250,7 +251,7 @@ export class CatchUp {
       progress.at = to
       return
     }
-    // Who reads one topic as it is stored reads a partition, where every chunk is wanted: one look at the store finds all that are needed.
+    // A raw read of one topic is a partition fetch. Every chunk matches, so a single scan finds all that are needed.
     if (asStored && progress.filters.exact.size === 1) return await this.#readChunks(progress, to, false, this.#chunksFor(progress))
     const chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
     if (chunk !== undefined) this.#recent.add(chunk)
@@ -274,13 +275,13 @@ export class CatchUp {
     progress.at = to
   }
 
-  /** The reader may stand at the end of the first chunk, and the next ones may be smaller. */
+  /** Adds two chunks, because the reader may be at the end of the first and later ones may be smaller. */
   #chunksFor({ at, bytesMax }: Progress): number {
     const chunkBytes = this.#recent.at(at)?.bytes ?? 0
     return Math.min(CHUNKS_FIRST_OF_PARTITION, Math.ceil(bytesMax / chunkBytes) + 2)
   }
 
-  /** Goes through the chunks, and reads those that have a matching topic. `whileDense`: not past a stretch of which most chunks have none. */
+  /** Scans the chunks and reads those with a matching topic. `whileDense` stops after a page in which most chunks do not match. */
   async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has no chunks')
     this.#chose('chunks')
@@ -324,7 +325,7 @@ export class CatchUp {
     progress.at = to
   }
 
-  /** The reader goes on behind what it has, or, when it could not use all of that, before. */
+  /** Caches the chunks on both sides of `position`: a reader that cannot use the whole result resumes earlier. */
   #stoppedIn(chunks: readonly Chunk[], position: Position): void {
     for (const chunk of chunks) {
       if (chunk.base > position) return
@@ -332,7 +333,7 @@ export class CatchUp {
     }
   }
 
-  /** Takes what was read chunk by chunk until the bytes are used up. */
+  /** Adds the fetched records to the result, chunk by chunk, until a limit is reached. */
   #takeChunks(progress: Progress, wanted: Wanted, group: readonly Chunk[], sets: readonly RecordSet[]): void {
     let at = 0
     for (const chunk of group) {
@@ -381,13 +382,13 @@ function begin(filters: FilterSet, from: Position, bytesMax: number, recordsMax:
   }
 }
 
-/** What the reader still takes, if its records go on as they began. */
+/** Estimates the bytes that the read can still take, from its average record size so far. */
 function bytesLeft({ bytes, bytesMax, records, recordsMax }: Progress): number {
   const left = bytesMax - bytes
   return records === 0 || recordsMax === Number.POSITIVE_INFINITY ? left : Math.min(left, ((recordsMax - records) * bytes) / records)
 }
 
-/** Whether a chunk has so many of the topics, or so little else, that its neighbours are likely to be wanted too. */
+/** Whether enough of a chunk's topics match that its neighbours probably match too. */
 function isDense(topics: readonly Topic[], chunk: Chunk | undefined): boolean {
   if (chunk === undefined || topics.length <= SINGLE_TOPICS) return false
   const ids = new Set(chunk.topicIds)

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Several topic filters as one question: does any of them match this topic? A short list is gone through, and its answers are remembered; a long one is looked up.
+// Tests whether any of several topic filters matches a topic. A short list is scanned and its results cached; a long one is indexed.
 import { FilterShapes } from '#base/collection/filter-shapes'
 import { hasWildcard, matches } from '#base/topic-filter'
 
-/** Answers remembered at most. */
 const ANSWERS_MAX = 16_384
-/** Filters of a list that is short. */
+/** Longer lists are indexed. */
 const SHORT_MAX = 64
 
 export class FilterSet {
@@ -13,13 +12,12 @@ export class FilterSet {
   readonly all: boolean
   readonly exact: ReadonlySet<string>
   readonly wildcards: readonly string[]
-  /** '#' is among them: every topic matches whose name does not begin with '$' [MQTT-4.7.2-1]. */
+  /** The set contains '#', which matches every topic that does not start with '$' [MQTT-4.7.2-1]. */
   readonly #hash: boolean
   /** The wildcards of a long list. */
   readonly #indexed: { readonly filters: ReadonlySet<string>; readonly shapes: FilterShapes } | undefined
   readonly #answers = new Map<string, boolean>()
 
-  /** 'all' for every topic there is. */
   constructor(filters: readonly string[] | 'all') {
     this.all = filters === 'all'
     const list = filters === 'all' ? [] : filters
@@ -43,7 +41,7 @@ export class FilterSet {
   }
 }
 
-/** Makes the sets for reads. That of a long list is kept for as long as its reader keeps the array. */
+/** Creates filter sets for reads. The set of a long list is cached for as long as the caller keeps the array. */
 export class FilterSets {
   readonly #long = new WeakMap<readonly string[], FilterSet>()
 

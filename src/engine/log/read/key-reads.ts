@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads of the records of one topic that have a given key: what is stored by the index of keys, what is in the tail by looking through it.
+// Reads the records of one topic that have a given key, using the key index for stored records and a scan for the tail.
 import type { KeyReadRequest, Position, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { CatchUp, ReadableLog } from './catch-up.ts'
 import { FilterSet } from './filter-set.ts'
 import { RecordSelection, type Wanted } from './record-selection.ts'
 
-/** Entries of the index taken at once. */
+/** Index entries fetched per read. */
 const POSITIONS_MAX = 64
 
-/** One read under way. */
+/** The state of one read. */
 interface Progress {
   readonly filters: FilterSet
   readonly key: Buffer
   readonly batches: RecordBatch[]
   bytes: number
-  /** Everything before it has been looked at. */
+  /** The next position to scan. */
   at: Position
 }
 
@@ -29,7 +29,7 @@ export class KeyReads {
     this.#catchUp = catchUp
   }
 
-  /** `isIndexed`: false for a log of packed records, whose keys are in no index: it is looked through. Rejects with dataDamaged. */
+  /** `isIndexed` is false for a log of packed records, which has no key index and is scanned. Rejects with dataDamaged. */
   async read(request: Omit<KeyReadRequest, 'log'>, isIndexed = true): Promise<ReadResult> {
     const { replacement } = this.#log
     for (;;) {
@@ -70,7 +70,7 @@ export class KeyReads {
     const positions = await stored.log.positionsOfKey(id, progress.key, progress.at, to, POSITIONS_MAX)
     const ids = new Set([id])
     for (const position of positions) {
-      // What a chunk has of the key is taken together.
+      // All matches in a chunk were read with its first one.
       if (position < progress.at) continue
       if (progress.bytes >= bytesMax) return false
       const chunk = await stored.log.chunkAt(position)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The records of single topics out of the entries of a segment log, without the rest of those entries: pieces are read, verified against the sum in their
-// reference, and joined to the run that a log of type rocksdb would have stored.
+// Reads one topic's records from a segment log without reading whole entries. The byte ranges (pieces) are verified against the
+// checksum in their reference, and joined into the run that a rocksdb log would have stored.
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
@@ -20,7 +20,7 @@ export interface TopicPart {
   readonly reference: Reference
 }
 
-/** Batches with gaps that begin at the base of their chunk, in the order of the parts. */
+/** The runs of one chunk, in the order of the parts. Each is a sparse batch with the chunk's base position. */
 export interface PartRuns {
   readonly base: Position
   readonly runs: readonly RecordBatch[]
@@ -29,7 +29,7 @@ export interface PartRuns {
 export class PieceRuns {
   readonly #log: StoredLog
   readonly #batches: EntryBatches
-  /** Entries before it may be gone. */
+  /** Raft entries before this index may have been compacted. */
   readonly #neededFrom: () => number
   readonly #builder = new RecordBatchBuilder()
 
@@ -61,7 +61,7 @@ export class PieceRuns {
     }
   }
 
-  /** Reads the entries of the parts whole, whereby damaged ones are replaced by the copy of another node, if there is one. Rejects with dataDamaged. */
+  /** Reads the parts' entries in full, which repairs corrupt ones from another replica if possible. Rejects with dataDamaged. */
   async #mend(parts: readonly TopicPart[]): Promise<void> {
     const entries = new Set(parts.flatMap(({ reference }) => (reference.held === undefined ? reference.entries : [])))
     for (const entry of entries) await this.#batches.verify(entry, entry + 1)
@@ -117,13 +117,13 @@ export class PieceRuns {
       builder.copySpan(piece, 0, piece.length, index, (list[at] as Piece).base - base)
     }
     if (builder.recordCount !== recordCount)
-      throw damaged(`log ${this.#log.log}: chunk ${base} has another number of records of ${topic.name}`)
+      throw damaged(`log ${this.#log.log}: chunk ${base} has an unexpected record count for topic ${topic.name}`)
     const run = builder.build()
     run.stamp(base, appendTimeMs, term)
     return run
   }
 }
 
-const piecesOf = ({ pieces }: Reference): Pieces => must(pieces, 'only what is referred to by pieces is read by them')
+const piecesOf = ({ pieces }: Reference): Pieces => must(pieces, 'a reference that is read by pieces lists them')
 
 const compare = (a: Piece, b: Piece): number => a.index - b.index || a.offset - b.offset

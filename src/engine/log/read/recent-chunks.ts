@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The chunks in which reads have stopped. A reader that goes on where it stopped need not look its chunk up: that is a search in the store for each page.
+// Caches the chunks in which recent reads stopped, which saves a resuming reader one store lookup per page.
 import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
 
-/** Readers of one log that go on at the same time, about. */
+/** Roughly the number of concurrent readers of a log. */
 const CHUNKS_MAX = 16
 
-/** What it tells of a chunk may be old: records in it may have been removed since. Where it begins and ends does not change, unless the log is filled anew: then all are forgotten. */
+/** A cached chunk's topics and size may be stale. Its boundaries change only with a snapshot or a backfill, which clears the cache. */
 export class RecentChunks {
   #chunks: Chunk[] = []
   #next = 0

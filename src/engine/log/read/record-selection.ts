@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Picks records out of batches that begin at one position, and merges them in the order of the log.
+// Selects records from batches with a common base position, and merges them in log order.
 import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
@@ -7,7 +7,10 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { FilterSet } from './filter-set.ts'
 
-/** Records with a position in [from, to), and, when given, among `positions` and with that key, whose topic matches. A packed record is wanted whole when any of its positions is. */
+/**
+ * Selects the records in [from, to) whose topic matches, optionally restricted to `positions` and `key`. A packed record is selected
+ * whole if any of its positions is.
+ */
 export interface Wanted {
   readonly filters: FilterSet
   readonly from: Position
@@ -16,7 +19,7 @@ export interface Wanted {
   readonly key?: Buffer
 }
 
-/** One source of a merge, standing at a wanted record. */
+/** One input of a merge, positioned at a selected record. */
 class Head {
   readonly batch: RecordBatch
   readonly cursor = new RecordCursor()
@@ -76,7 +79,7 @@ export class RecordSelection {
     return selected
   }
 
-  /** Copies the wanted records of `head` before `bound`, where another source goes on. False when there are no more. */
+  /** Copies the selected records of `head` before `bound`, where another source continues. False when `head` is exhausted. */
   #copyUpTo(bound: Position, head: Head): boolean {
     const { batch, cursor } = head
     do {
@@ -101,7 +104,7 @@ function isWhollyWanted(batch: RecordBatch, wanted: Wanted, end: Position | unde
   return batch.topics.every((topic) => wanted.filters.matches(topic))
 }
 
-/** The positions of the first record: a batch with gaps may begin before it. */
+/** The position range of the first record, which in a sparse batch can start after the base position. */
 export function firstRecordOf(batch: RecordBatch): { readonly position: Position; readonly end: Position } {
   const cursor = new RecordCursor()
   cursor.reset(batch)
@@ -109,7 +112,7 @@ export function firstRecordOf(batch: RecordBatch): { readonly position: Position
   return { position: cursor.position, end: cursor.position + cursor.count }
 }
 
-/** Position after the last record. Batches with gaps must be looked through. */
+/** The position after the last record. Scans the batch, because it may be sparse. */
 export function endOf(batch: RecordBatch): Position {
   const cursor = new RecordCursor()
   cursor.reset(batch)

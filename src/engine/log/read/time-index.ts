@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the place of a time in a log. Append times never fall within a log, so halving does: about log2 of the records that are kept, in reads of one chunk.
+// Finds the position for a timestamp. Append times never decrease within a log, so this is a binary search with one chunk lookup per
+// step.
 import { must } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
 import type { Position } from '#contract/client/engine-client'
@@ -26,7 +27,7 @@ function positionInTail(tail: Tail, timeMs: number): Position {
   return tail.entry(index)?.base ?? tail.end
 }
 
-/** Looks for the last chunk that begins before the time. All after it begin later. */
+/** Searches for the last chunk that starts before the time. */
 async function positionInStore(log: ReadableLog, timeMs: number): Promise<Position> {
   const stored = must(log.stored, 'a log in memory has no chunks')
   log.requireHeld(log.start)
@@ -35,7 +36,7 @@ async function positionInStore(log: ReadableLog, timeMs: number): Promise<Positi
   let found = log.start
   while (low < high) {
     const middle = low + Math.floor((high - low) / 2)
-    // Between chunks there are gaps, where all records of some have been removed: the one before tells as much.
+    // Removed chunks leave gaps; the preceding chunk serves equally well.
     const chunk = await stored.log.chunkUpTo(middle)
     if (chunk === undefined) low = middle + 1
     else if (chunk.appendTimeMs >= timeMs) high = chunk.base

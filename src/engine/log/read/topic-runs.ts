@@ -5,7 +5,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { StoredLog } from '../store/stored-log.ts'
 import type { Topic } from '../topic/topic.ts'
 
-/** Runs read at first, over all topics; at least one of each. */
+/** The initial read-ahead over all topics, with at least one run of each. */
 const FIRST_COUNT = 1
 const PAGE_COUNT_MAX = 64
 
@@ -14,7 +14,7 @@ interface Lane {
   readonly topicId: number
   runs: readonly RecordBatch[]
   at: number
-  /** The store has no more of them. */
+  /** The store has no further runs of the topic. */
   last: boolean
 }
 
@@ -33,7 +33,7 @@ export class TopicRuns {
     this.#to = to
   }
 
-  /** The runs at the lowest base that is left; empty at the end. `bytesLeft` is how much the reader still takes. */
+  /** The runs at the lowest remaining base; empty at the end. `bytesLeft` sizes the read-ahead. */
   async next(bytesLeft: number): Promise<RecordBatch[]> {
     if (this.#lanes === undefined) {
       const count = Math.max(1, Math.floor(FIRST_COUNT / this.#topics.length))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns packed records into plain messages for the readers that do not know their format. The records unpacked last are kept, for all logs together: a session takes a few
-// messages at a time, and several sessions follow each other closely (D-802).
+// Turns packed records into plain messages for readers that do not know their format. One LRU cache serves all logs, because a session
+// reads a few messages at a time and sessions often read the same records (D-802).
 
 import { must } from '#base/assert'
 import { LoopShare } from '#base/pace/loop-share'
@@ -13,12 +13,11 @@ import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordCursor } from '#
 import { Exclusive } from '../care/exclusive.ts'
 
 const KEPT_BYTES_MAX = 32 * 1024 * 1024
-/** What a kept batch costs beside its bytes. An estimate. */
+/** The estimated memory overhead of a cached range. */
 const KEPT_OVERHEAD_BYTES = 256
 /** One read returns about this much at most, since its reader handles a page without a pause. */
 const READ_BYTES_MAX = 512 * 1024
 
-/** How much a reader takes. */
 export interface PageLimits {
   readonly bytesMax: number
   readonly recordsMax: number
@@ -26,7 +25,7 @@ export interface PageLimits {
 
 export interface PlainPage {
   readonly batches: RecordBatch[]
-  /** Where the reader goes on; undefined when all messages are in `batches`. */
+  /** The position to resume from; undefined when all messages are in `batches`. */
   readonly next: Position | undefined
 }
 
@@ -37,7 +36,7 @@ interface Filling extends PlainPage {
 }
 
 export class Unpacker {
-  /** Without a format, packed records are passed over. */
+  /** Without a format, packed records are skipped. */
   format: PackedFormat | undefined
   readonly #keptBytesMax: number
   /** Unpacked ranges by `keyOf` their record, least recently used first. */
@@ -126,7 +125,7 @@ export class Unpacker {
     }
   }
 
-  /** The records that are chosen; undefined for none. `choose` is told how many bytes and records were taken before. */
+  /** Copies the chosen records; undefined if there are none. `choose` gets the bytes and records taken so far. */
   #part(batch: RecordBatch, choose: (record: RecordCursor, bytes: number, count: number) => Choice): RecordBatch | undefined {
     const builder = this.#builder
     const cursor = new RecordCursor()
@@ -175,7 +174,7 @@ export class Unpacker {
     return range
   }
 
-  /** What comes now is kept however large it is: else each read of a few of its messages would unpack it again. */
+  /** The new range is cached however large it is; otherwise every small read of it would unpack it again. */
   #makeRoom(bytes: number): void {
     this.#keptBytes += bytes
     for (const [key, ranges] of this.#kept) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gets the older records of a log for a replica that lacks them, from one that is whole. They go into the key-value store, also those of a log of type segment: as what has moved there
-// from its files (clearing.ts), since a Raft log can't grow at its front. New records come by the Raft log meanwhile.
+// Backfills a partial replica with older records from a full replica, while new records keep arriving through Raft. A Raft log cannot
+// grow at its front, so even a segment log puts these records in the key-value store, as inline references (reference.ts).
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { LogId, Position, ReadResult } from '#contract/client/engine-client'
@@ -17,7 +17,7 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from '../topic/topic.ts'
 
 const PAGE_BYTES = 1024 * 1024
-/** Where these records were in the Raft log is not known here. They are older than all that are in it. */
+/** A placeholder entry index for backfilled chunks, which precede everything in the local Raft log. */
 const FIRST_ENTRY = 1
 /** Chunks removed in one write. */
 const CHUNKS_STEP = 256
@@ -36,7 +36,7 @@ export class Filling {
   readonly #selection = new RecordSelection()
   readonly #everything = new FilterSet('all')
   readonly #cursor = new RecordCursor()
-  /** Everything before it is here, if it is of the same order to fill as now. */
+  /** The next position to copy. Valid while `#since` and `#replacements` are current. */
   #at: Position = 0
   #since = 0
   #replacements = -1
@@ -46,7 +46,7 @@ export class Filling {
     this.#store = must(machine.stored, 'only a log that is stored is filled')
   }
 
-  /** Gets some more. Resolves with its bytes; with 'whole' when nothing is missing, and with 'early' when the replica can't be filled yet. */
+  /** Copies one page and resolves with its size, with 'whole' when the backfill is complete, or with 'early' when it cannot start yet. */
   async step(others: WholeReplica): Promise<number | 'whole' | 'early'> {
     const { log, replacement, end } = this.#machine
     const own = this.#order
@@ -58,9 +58,9 @@ export class Filling {
       return 0
     }
     if (this.#at >= own.from) {
-      // The other replica may have left to archives any of what it was asked for.
+      // The source may have evicted archived records anywhere in the copied range.
       this.#store.writer.add([this.#machine.archive.thin(own.from)], 0)
-      // No entry of the Raft log brings these records back.
+      // Replaying the Raft log would not recover these records.
       await this.#store.writer.persist()
       return 'whole'
     }
@@ -73,7 +73,7 @@ export class Filling {
     return own?.holding === 'filling' ? own : undefined
   }
 
-  /** What is left of earlier records may have gaps. */
+  /** Deletes leftover records first, because they may have gaps. */
   async #begin(own: PartialReplica, start: Position): Promise<void> {
     if (this.#order !== own) return
     const { log, writer, removed } = this.#store
@@ -89,7 +89,7 @@ export class Filling {
       )
       await writer.persist()
     }
-    // The same records come in other chunks.
+    // The copied records get different chunk boundaries.
     this.#machine.catchUp.forget()
     if (this.#order !== own) return
     const first = Math.min(start, own.from)
@@ -103,7 +103,7 @@ export class Filling {
   }
 
   async #take(own: PartialReplica, { batches, next }: ReadResult): Promise<number> {
-    // The log was told otherwise, or replaced, since it asked.
+    // The backfill was cancelled or restarted while the page was being fetched.
     if (this.#order !== own || this.#machine.replacement.count !== this.#replacements) return 0
     const { log, writer } = this.#store
     const operations: KvOperation[] = []
@@ -134,7 +134,7 @@ export class Filling {
     return bytes
   }
 
-  /** A chunk begins where the one before ends, at the earliest. */
+  /** Rebases a batch so that its chunk does not overlap the previous one. */
   #beginningAt(base: Position, batch: RecordBatch): RecordBatch {
     const builder = new RecordBatchBuilder()
     const cursor = this.#cursor
@@ -154,7 +154,7 @@ export class Filling {
     return bytes
   }
 
-  /** In a log of type segment, references hold their records, and a chunk says that they are in no entry. */
+  /** For a segment log, converts runs to inline references and gives chunks an empty extent. */
   #valueFor(key: Buffer, value: Buffer): Buffer {
     if (this.#machine.entries === undefined) return value
     if (isRecordKey(key)) return encodeHeld(key, RecordBatch.parse(value).recordCount, value)

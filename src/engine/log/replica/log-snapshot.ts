@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state of a stored log for a replica that lacks it: pairs of the store without what all keys of the log begin with, the state first.
+// Raft snapshots of a stored log: its key-value pairs without the log prefix, starting with the state.
 //
-// Of a log of type rocksdb that is everything. One of type segment has its records in the Raft log, so its snapshot is as of the first entry that has any: the replica is
-// sent the entries from there on and makes the index itself. With it come the records that have moved into the store (clearing.ts), and what the log remembers
-// beside its records, as of now. To apply older entries to newer tables leads to the same tables, as entries set values and never add to them.
+// A rocksdb log sends all pairs. A segment log keeps its records in the Raft log, so its snapshot is dated just before the first entry
+// with records; the receiver gets the later entries through Raft and rebuilds the index. That snapshot also carries the relocated
+// records and the current tables, over which older entries can safely be replayed (state/replicated-table.ts).
 
 import { must } from '#base/assert'
 import { pagesOf } from '#base/collection/kv-pages'
@@ -24,7 +24,7 @@ import {
 } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 
-/** Of the pairs. Another one may be written only when all members of the cluster know it (R55). */
+/** A new format may be written only once all cluster members support it. */
 export const LOG_SNAPSHOT_FORMAT = 1
 
 const CHUNKS_STEP = 1000
@@ -33,11 +33,11 @@ const CHUNKS_STEP = 1000
 interface Base {
   readonly index: number
   readonly end: Position
-  /** Of the records before `end` that are in the store. */
+  /** The size of the records before `end`, all of which were relocated to the store. */
   readonly movedBytes: number
 }
 
-/** The log has a state in the store. `applied`: index of the last entry that the replica has applied. */
+/** The log must have been persisted. `applied` returns the replica's applied index. */
 export async function takeLogSnapshot(
   kv: Kv,
   log: StoredLog,
@@ -52,7 +52,7 @@ export async function takeLogSnapshot(
   const { gte, lt } = keysOfLog(log.log)
   const main = kv.iterate({ gte: keys.state, lt })
   const tableRanges = [...tables.snapshotRanges(content), ...(content === 'names' ? [keys.topics] : [])]
-  // The index of keys comes before the state, and may be newer: what it has beyond the end is written again with its records.
+  // The record key index sorts before the state and may be newer. Its entries beyond the end are rewritten with their records.
   const others = (hasRecords ? [{ gte, lt: keys.state }] : tableRanges).map((range) => kv.iterate(range))
   const tablesIndex = applied()
   const close = async (): Promise<void> => {
@@ -76,12 +76,12 @@ export async function takeLogSnapshot(
   }
 }
 
-/** Replaces all that the store has of the log. Throws dataDamaged, after which it has nothing of it. */
+/** Replaces the log's stored pairs. Throws dataDamaged, which leaves the log empty. */
 export async function installLogSnapshot(kv: Kv, log: StoredLog, chunks: AsyncIterable<Buffer>): Promise<void> {
   await installPairs(kv, pairsOf(log), chunks)
 }
 
-/** Passes the chunks on, and decodes the state and the tables that `StoredLog.load` is going to read. Throws dataDamaged or dataVersion. */
+/** Passes the chunks through, checking that the state, topics and tables decode. Throws dataDamaged or dataVersion. */
 export function validateLogSnapshot(log: StoredLog, tables: TableSet, snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
   const { topics } = log.keys
   return validatePairs(pairsOf(log), snapshot, {

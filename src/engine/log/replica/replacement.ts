@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// A replica that lacks too much is given the whole state of its log. Whoever reads or changes what is stored must not mix the old with the new.
+// Coordinates snapshot installation with reads and maintenance, so that neither mixes a log's old state with its new one.
 import { Exclusive } from '../care/exclusive.ts'
 
 export class Replacement {
-  /** Resolves when the new state is there; undefined when none is on its way. */
+  /** Resolves when the installation in progress ends; undefined when there is none. */
   underWay: Promise<void> | undefined
-  /** Grows with each. What was read, or found out, under another count is of no account. */
+  /** Incremented whenever the state is replaced. Anything read under an earlier count is stale. */
   count = 0
   readonly #care = new Exclusive()
 
-  /** Runs work that changes what is stored beside applying: one piece at a time, and none while the log is replaced. */
+  /** Runs maintenance that changes the store: one task at a time, and none during an installation. */
   care<Result>(work: () => Promise<Result>): Promise<Result> {
     return this.#care.run(work)
   }
 
-  /** Readers wait until `work` is done. When it fails the process ends. */
+  /** Blocks readers until `work` is done. A failure is fatal to the process. */
   async replace(work: () => Promise<void>): Promise<void> {
     let done: () => void = () => {}
     this.underWay = new Promise((resolve) => {
@@ -26,7 +26,7 @@ export class Replacement {
     done()
   }
 
-  /** Repeats a read that a replacement has come in the way of. */
+  /** Runs a read, and retries it if the state was replaced meanwhile. */
   async read<Result>(work: () => Promise<Result>): Promise<Result> {
     for (;;) {
       if (this.underWay !== undefined) await this.underWay

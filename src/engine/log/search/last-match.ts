@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the last record of a log whose topic matches a filter. The dictionary tells about where it is, since a topic's last position there is that of a whole batch or chunk; the
-// records themselves tell exactly.
+// Finds the last record of a log whose topic matches a filter. The topic dictionary gives an upper bound, accurate to a batch or
+// chunk; reading the records gives the exact position.
 
 import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
@@ -12,9 +12,9 @@ import type { StripeMachine } from '../stripe-machine.ts'
 import type { Tail } from '../tail.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 
-/** Topics that are compared with the filter in one go. */
+/** Topics matched against the filter in one step. */
 const TOPICS_STEP = 4096
-/** Positions of the first look back, and of a range that is read rather than halved. */
+/** The size of the first backward probe, and of a range that is read instead of bisected. */
 const WINDOW = 256
 const READ_BYTES = 256 * 1024
 
@@ -24,7 +24,10 @@ export interface Range {
   readonly to: Position
 }
 
-/** Looks back from the end of the tail to `from`, for a bounded time. `end` is the position after the last matching record; without one, nothing matches from `clearFrom` on. */
+/**
+ * Scans the tail backwards to `from`, with bounded work. `end` is the position after the last match. Nothing matches from `clearFrom`
+ * on.
+ */
 export function lastMatchInTail(tail: Tail, filter: string, from: Position): { readonly end?: Position; readonly clearFrom: Position } {
   let clearFrom = tail.end
   for (let at = tail.count - 1, looked = 0; at >= 0 && clearFrom > from && looked < TOPICS_STEP; at--) {
@@ -55,7 +58,7 @@ type MatchingRead = (from: Position, bytesMax: number, recordsMax: number) => Pr
 export async function lastOfReads(read: MatchingRead, range: Range): Promise<Position | undefined> {
   const { from } = range
   let { to } = range
-  // Further and further back until something matches, and then by halves to the last one.
+  // Probe backwards in growing steps until something matches, then bisect for the last match.
   let found: Match | undefined
   for (let span = WINDOW; found === undefined; span *= 4) {
     if (to <= from) return undefined
@@ -92,7 +95,7 @@ async function firstMatches(read: MatchingRead, { from, to }: Range): Promise<Ma
   return undefined
 }
 
-/** Position after the last record of a batch that begins before `to`. `isWanted`: by the topics of the batch; all are without it. */
+/** The position after the batch's last record that starts before `to`. `isWanted` optionally filters by topic index. */
 function endOfLast(batch: RecordBatch, to: Position, isWanted?: readonly boolean[]): Position | undefined {
   const cursor = new RecordCursor()
   let end: Position | undefined
@@ -101,7 +104,7 @@ function endOfLast(batch: RecordBatch, to: Position, isWanted?: readonly boolean
   return end
 }
 
-/** No matching record lies after this position; below `from` when none lies from there on. */
+/** An upper bound on the position of the last match; below `from` when nothing matches from there on. */
 async function lastPositionOf(dictionary: TopicDictionary, clock: Clock, filter: string, from: Position): Promise<Position> {
   let last = -1
   const selected = dictionary.select(new FilterSet([filter]), from, TOPICS_STEP)

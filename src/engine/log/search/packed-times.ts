@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds packed records by the times that publishers gave to their messages, which may come in any order. The log is cut into spans, each with the newest time in it, so a
-// question reads one span. Spans are a cache: what none covers, as after a restart, is read once when somebody asks (D-814).
+// Finds packed records by producer timestamp, which need not be ordered. The log is divided into spans that each store their newest
+// timestamp, so a query reads one span. Spans are a cache: a range without one, as after a restart, is scanned on first use (D-814).
 //
 //   span := end u64 | newest time + 1 u64          0 for a span without a packed record
 import { must } from '#base/assert'
@@ -13,19 +13,19 @@ import { FilterSet } from '../read/filter-set.ts'
 import { chunkBaseOf, damaged } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
-/** A span ends at one of these. */
+/** A span ends when it reaches either limit. */
 const SPAN_BYTES = 1024 * 1024
 const SPAN_BATCHES = 256
 const SPAN_VALUE_BYTES = 16
 const PAGE_COUNT = 1000
-/** The time of a span that nobody has looked at, and of one without a packed record. */
+/** The timestamps of a span that was never scanned, and of one without packed records. */
 const UNKNOWN = Number.POSITIVE_INFINITY
 const NONE = -1
 
 interface Span {
   base: Position
   end: Position
-  /** No record of the span is newer. Too high when the newest one has been trimmed or compacted away, until a question finds that out. */
+  /** An upper bound on the span's timestamps. Trimming or compaction can leave it too high until a query corrects it. */
   newestMs: number
 }
 
@@ -40,14 +40,14 @@ export class PackedTimes {
   readonly #kv: Kv
   readonly #cursor = new RecordCursor()
   readonly #alone = new Exclusive()
-  /** Ascending, without overlap. Those of earlier processes join them with the first question. */
+  /** Ascending and disjoint. Stored spans are merged in at the first query. */
   #spans: Span[] = []
   #isLoaded = false
   /** The last span while it takes batches. */
   #open: Span | undefined
   #openBytes = 0
   #openBatches = 0
-  /** The store has no span that ends before it. */
+  /** No stored span ends before this position. */
   #removedTo: Position = 0
 
   constructor(machine: StripeMachine, kv: Kv) {
@@ -56,7 +56,7 @@ export class PackedTimes {
     this.#kv = kv
   }
 
-  /** Takes note of a batch that was applied just now. */
+  /** Indexes a newly applied batch. */
   note(batch: RecordBatch): void {
     if (this.#machine.isPartial) return
     const base = batch.basePosition
@@ -110,7 +110,7 @@ export class PackedTimes {
     return undefined
   }
 
-  /** A round that finds nothing has corrected the spans that promised too much. */
+  /** Terminates because an unsuccessful round lowers the bounds that were too high. */
   async #newest(): Promise<Position | undefined> {
     for (;;) {
       let newestMs = NONE
@@ -124,7 +124,7 @@ export class PackedTimes {
     }
   }
 
-  /** Reads the records of a span and sets its time by them. What is more than one read becomes a span of its own, behind it. */
+  /** Reads a span's records and corrects its timestamp. Whatever exceeds one read is split off as a new span. */
   async #examine(at: number): Promise<readonly TimedRecord[]> {
     const span = this.#spans[at] as Span
     const { end, newestMs: promisedMs } = span
@@ -155,13 +155,13 @@ export class PackedTimes {
     return records
   }
 
-  /** Records that were not noted get a span of which nothing is known. */
+  /** Covers unindexed records with a span whose timestamp is unknown. */
   #coverTo(end: Position): void {
     const base = this.#spans.at(-1)?.end ?? 0
     if (base < end) this.#spans.push({ base, end, newestMs: UNKNOWN })
   }
 
-  /** Lays the stored spans over those of which nothing is known. They may overlap each other, as replicas cut their logs each in its own way. */
+  /** Replaces unknown spans by stored ones. Stored spans can overlap, because each replica chooses its own boundaries. */
   async #load(): Promise<void> {
     const stored: Span[] = []
     for await (const page of this.#stored(this.#machine.end)) stored.push(...page)

@@ -17,24 +17,27 @@ const HOLD = 7
 const HOLD_BYTES = 13
 const HOLDING_BYTES = 17
 
-/** 'filling': it keeps what comes, and gets older records from others until it is whole. */
+/**
+ * Which records a replica has. 'whole': all. 'newest': recent ones, in memory. 'filling': it stores new records and backfills older
+ * ones.
+ */
 export type Holding = 'whole' | 'newest' | 'filling'
-/** In the order of their numbers, which are stored. */
+/** The index is the stored code, so the order must not change. */
 const HOLDINGS: readonly Holding[] = ['whole', 'newest', 'filling']
 
 export interface PartialReplica {
   readonly node: NodeId
   readonly holding: Exclude<Holding, 'whole'>
-  /** The entry that said so. */
+  /** The index of the entry that set this state. */
   readonly since: number
-  /** End of the log at that entry: one that is filling keeps all records from here on. */
+  /** The end of the log at that entry. A backfilling replica stores all records from here on. */
   readonly from: Position
 }
 
 export interface HoldingChange {
   readonly node: NodeId
   readonly holding: Holding
-  /** Of a replica that says that it is whole: since which entry it has been filling. It counts only while that is so. Else 0. */
+  /** For a change to 'whole', the entry that started the backfill, so that a stale completion is ignored. Otherwise 0. */
   readonly since: number
 }
 
@@ -60,12 +63,12 @@ export class HoldingTable implements ReplicatedTable<PartialReplica, HoldingChan
     this.#self = node
   }
 
-  /** Undefined for a replica that is whole. */
+  /** Undefined for a full replica. */
   get(node: NodeId): PartialReplica | undefined {
     return this.#partial.get(node)
   }
 
-  /** That of this node. */
+  /** This node's replica, if it is partial. */
   get own(): PartialReplica | undefined {
     return this.#own
   }
@@ -109,7 +112,7 @@ export class HoldingTable implements ReplicatedTable<PartialReplica, HoldingChan
     return [true]
   }
 
-  /** The change is in entry `index`, at which the log ends at `end`. False when it is of no account. */
+  /** Applies the change in entry `index`, where the log ends at `end`. Returns false for a stale or redundant change. */
   change({ node, holding, since }: HoldingChange, index: number, end: Position): boolean {
     const known = this.#partial.get(node)
     if (holding === 'whole') {

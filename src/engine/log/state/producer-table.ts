@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log remembers of the producers that number their packed records: the epoch and the last batches of each (D-803). Replicas that apply only take note, as the leader
-// compared before it proposed. The table follows from the batches alone, so it is the same on all replicas, and it outlives their records.
+// The epoch and the last batches of each idempotent producer (D-803). The leader checks sequences before it proposes; applying only
+// records them. The table is derived from the batches alone, so it is identical on all replicas, and it outlives their records.
 //
 //   row   := 'q' producer u64 -> epoch u16 | append time u64 | first open position u64 | batch *      oldest batch first
 //   batch := first sequence u32 | count u32 | base position u64
 //
-// The first open position is kept for transactions, and is all ones while there is none.
+// The first open position is reserved for transactions, and is all ones while none is open.
 import { readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -14,13 +14,13 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { damaged, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
 import type { ReplicatedTable, TableHost } from './replicated-table.ts'
 
-/** A producer has no more batches than this on their way to one log. */
+/** The maximum number of batches that a producer has in flight to one log. */
 export const BATCHES_KEPT = 5
-/** Beyond this many, the producer that has not written for the longest time is forgotten. */
+/** Beyond this many producers, the least recently active is evicted. */
 export const PRODUCERS_MAX = 10_000
-/** So long after its last batch a producer is forgotten, by the append times of the log. */
+/** A producer expires this long after its last batch, measured by the log's append times. */
 export const PRODUCER_AGE_MS_MAX = 7 * 24 * 3_600_000
-/** Forgotten with one batch at most: applying must stay short. */
+/** Bounds the evictions per batch, so that applying stays fast. */
 const FORGOTTEN_MAX = 64
 const HEAD_BYTES = 18
 const BATCH_BYTES = 16
@@ -34,9 +34,9 @@ export interface ProducedBatch {
 export interface Producer {
   readonly id: number
   readonly epoch: number
-  /** Of its last batch, ms since 1970. */
+  /** The append time of the producer's last batch, ms since 1970. */
   readonly appendTimeMs: number
-  /** The last ones of this epoch, at least one, in the order of the log. */
+  /** The most recent batches of this epoch, in log order. Never empty. */
   readonly batches: readonly ProducedBatch[]
 }
 
@@ -46,7 +46,7 @@ export class ProducerTable implements ReplicatedTable<Producer> {
   static readonly restore = 'withRecords'
   readonly range: KvRange
   readonly #isStored: boolean
-  /** In the order of their last batches. */
+  /** Least recently active first. */
   readonly #producers = new Map<number, Producer>()
   /** Base position of the last batch that was noted. */
   #lastBase: Position = -1
@@ -109,7 +109,7 @@ export class ProducerTable implements ReplicatedTable<Producer> {
     this.#lastBase = lastBaseOf(producer)
   }
 
-  /** Forgets the producers that have not written since `beforeMs`, and those that are too many. Returns their ids. */
+  /** Evicts the producers that are idle since `beforeMs` or exceed the limit. Returns their ids. */
   #forget(beforeMs: number): readonly number[] {
     const forgotten: number[] = []
     for (const { id, appendTimeMs } of this.#producers.values()) {

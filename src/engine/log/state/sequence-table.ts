@@ -54,11 +54,11 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   readonly range: KvRange
   readonly #isStored: boolean
   readonly #stored = new StoredSequences()
-  /** Applied releases that no store write has covered yet, by entry index. */
+  /** Applied releases that no store write has covered yet, in entry order. */
   readonly #unwrittenReleases = new Map<number, readonly PublisherSequence[]>()
   readonly #cursor = new RecordCursor()
   readonly #publishers = new Map<number, Map<number, Position>>()
-  /** Of publishers that may be connected to one node after the other: the epoch of the newest connection that the log has heard of. */
+  /** The newest known connection epoch of each publisher that can move between nodes. */
   readonly #epochs = new Map<number, number>()
   #size = 0
 
@@ -80,7 +80,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
     return this.#publishers.has(publisher) || this.#epochs.has(publisher)
   }
 
-  /** Whether the publisher has been heard on a later connection. Nobody waits any more for what it sent before: it has sent that again. */
+  /** Whether the publisher has a newer connection, on which it has resent whatever was unacknowledged. */
   isLate(publisher: number, epoch: number): boolean {
     return epoch !== 0 && epoch < (this.#epochs.get(publisher) ?? 0)
   }
@@ -96,12 +96,12 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
     this.#size += sequences.size - before
   }
 
-  /** Takes back a proposal in flight, unless the sequence has meanwhile got another position. */
+  /** Withdraws a sequence in flight, unless it has been given another position meanwhile. */
   withdraw(publisher: number, sequence: number, position: Position): void {
     if (this.position(publisher, sequence) === position) this.#remove(publisher, sequence)
   }
 
-  /** Takes back everything in flight. */
+  /** Withdraws all sequences in flight. */
   withdrawAll(committedEnd: Position): void {
     for (const [publisher, sequences] of this.#publishers)
       for (const [sequence, position] of sequences) if (position >= committedEnd) this.#remove(publisher, sequence)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which sequences of a log are in the key-value store, and how that changes with the next write. Most messages of QoS 2 are released within
-// milliseconds, before that write: their sequences never reach the store.
+// Coalesces changes to sequences between store writes. Most QoS 2 messages are released within milliseconds, before the next write, so
+// their sequences never reach the store.
 import { uint64Bytes, writeUint64 } from '#base/binary/bytes'
 import type { KvOperation, KvRange } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -19,7 +19,7 @@ export class StoredSequences {
   /** By publisher and sequence: the last position since the last write, or RELEASED. */
   readonly #changes = new Map<number, Map<number, Position>>()
 
-  /** Begins anew with what the store has. */
+  /** Resets the set of stored sequences. */
   restore(sequences: Iterable<PublisherSequence>): void {
     this.#stored.clear()
     for (const { publisher, sequence } of sequences) this.#stored.set(publisher, this.#storedOf(publisher).add(sequence))
@@ -35,7 +35,7 @@ export class StoredSequences {
     this.set(publisher, sequence, RELEASED)
   }
 
-  /** Adds what brings the store up to date. */
+  /** Adds the operations that bring the store up to date. */
   takeChanges(range: KvRange, operations: KvOperation[]): void {
     if (this.#changes.size === 0) return
     for (const [publisher, changes] of this.#changes) {

@@ -20,10 +20,10 @@ import type { CommandContext, ReplicatedTable, WrittenEntry } from './replicated
 const WRITTEN = 3
 const WRITTEN_BYTES = 36
 const PLACE_BYTES = 24
-/** A writer has no more batches than this on their way. */
+/** The maximum number of batches that a writer has in flight. */
 export const NUMBERS_KEPT = 8
 
-/** Where the records of a batch are. One that was rejected for what its producer says ends at 0, and has the reason for a base. */
+/** The positions of a batch's records. For a batch that the producer checks rejected, `end` is 0 and `base` encodes the reason. */
 export interface Place {
   readonly base: Position
   readonly end: Position
@@ -33,7 +33,7 @@ export interface WrittenPlace extends Place {
   readonly number: number
 }
 
-/** By their place here in entries and in the store: the order is never changed. */
+/** The index is the stored code, so the order must not change. */
 const REJECTIONS = ['sequence', 'producer-epoch'] as const
 
 export const placeOfRejection = (reason: (typeof REJECTIONS)[number]): Place => ({ base: REJECTIONS.indexOf(reason), end: 0 })
