@@ -80,17 +80,17 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'engine-forgets-sequences-with-a-restart',
     rule: 'D14 L31',
-    file: `${LOG}/stripe-machine.js`,
-    from: 'for (const { publisher, sequence, position } of sequences)\n            this.sequences.set(publisher, sequence, position);',
-    to: '',
+    file: `${LOG}/state/sequence-table.js`,
+    from: 'this.set(row.publisher, row.sequence, row.position);',
+    to: ';',
     seedFirst: 5,
   },
   {
     name: 'engine-forgets-producers-with-a-restart',
     rule: 'D-803 L31',
-    file: `${LOG}/stripe-machine.js`,
-    from: 'this.producers.restore(loaded.producers);',
-    to: '',
+    file: `${LOG}/state/producer-table.js`,
+    from: 'of producers.toSorted(',
+    to: 'of [].toSorted(',
     seedFirst: 42,
   },
   {

@@ -31,17 +31,7 @@ export class KeyReads {
 
   /** `isIndexed` is false for a log of packed records, which has no key index and is scanned. Rejects with dataDamaged. */
   async read(request: Omit<KeyReadRequest, 'log'>, isIndexed = true): Promise<ReadResult> {
-    const { replacement } = this.#log
-    for (;;) {
-      if (replacement.underWay !== undefined) await replacement.underWay
-      const { count } = replacement
-      try {
-        const result = await this.#read(request, isIndexed)
-        if (replacement.count === count) return result
-      } catch (error) {
-        if (replacement.count === count) throw error
-      }
-    }
+    return await this.#log.replacement.read(() => this.#read(request, isIndexed))
   }
 
   async #read({ topic, key, from, bytesMax }: Omit<KeyReadRequest, 'log'>, isIndexed: boolean): Promise<ReadResult> {

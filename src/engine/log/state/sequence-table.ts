@@ -55,7 +55,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   readonly #isStored: boolean
   readonly #stored = new StoredSequences()
   /** Applied releases that no store write has covered yet, in entry order. */
-  readonly #unwrittenReleases = new Map<number, readonly PublisherSequence[]>()
+  readonly #unwrittenReleases: { readonly index: number; readonly released: readonly PublisherSequence[] }[] = []
   readonly #cursor = new RecordCursor()
   readonly #publishers = new Map<number, Map<number, Position>>()
   /** The newest known connection epoch of each publisher that can move between nodes. */
@@ -160,7 +160,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
       reply = command.releases.map((release) => this.#release(release, context, released))
       context.digest = Buffer.from(reply.map(Number))
     } else for (const publisher of command.publishers) this.#forget(publisher, context, released)
-    if (this.#isStored) this.#unwrittenReleases.set(context.index, released)
+    if (this.#isStored) this.#unwrittenReleases.push({ index: context.index, released })
     context.deferredOperations = released.length
     return reply
   }
@@ -181,15 +181,18 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   /** Writes the net change of `entries`. The in-memory table cannot be used, because it includes later entries and proposals. */
   write(entries: readonly WrittenEntry[], operations: KvOperation[]): void {
     const cursor = this.#cursor
+    let written = 0
     for (const { index, batch } of entries) {
-      if (batch === undefined) {
-        for (const { publisher, sequence } of this.#unwrittenReleases.get(index) ?? []) this.#stored.release(publisher, sequence)
-        this.#unwrittenReleases.delete(index)
-      } else if (batch.hasSequences) {
+      const next = this.#unwrittenReleases.at(written)
+      if (next?.index === index) {
+        for (const { publisher, sequence } of next.released) this.#stored.release(publisher, sequence)
+        written++
+      } else if (batch?.hasSequences) {
         cursor.reset(batch)
         while (cursor.next()) if (cursor.sequence >= 0) this.#stored.set(cursor.publisher, cursor.sequence, cursor.position)
       }
     }
+    if (written > 0) this.#unwrittenReleases.splice(0, written)
     this.#stored.takeChanges(this.range, operations)
   }
 
