@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The replicated state of one log: its records, its topics and the sequences it remembers. Applying is synchronous; the store follows behind.
+// The Raft state machine of one log: its records, topics and replicated tables. Entries are applied synchronously in memory, and
+// written to the store in the background (store/state-writer.ts).
 
 import { assert, must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
@@ -40,31 +41,31 @@ import { Tail, type TailBudget } from './tail.ts'
 import type { Topic } from './topic/topic.ts'
 import { TopicDictionary } from './topic/topic-dictionary.ts'
 
-/** Bytes of retained records read again in one step after a restart. */
+/** Bytes read per step when retained messages are replayed. */
 const READ_AGAIN_BYTES = 1024 * 1024
 
 export type StripePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'crash' | 'probe'>
 
-/** Reply to the proposer of a batch that was written for another term than that of its entry: it is void, and nothing of it is stored. */
+/** The reply for a batch that was stamped in another term than its entry's. Such a batch is void and stores nothing. */
 export const VOID = Symbol('void')
 
-/** Told of every committed batch, in order, synchronously. */
+/** Receives every committed batch, synchronously and in order. */
 export interface CommitListener {
-  /** `writer`: the node that took the messages, in a log that several nodes write to. */
+  /** `writer` is the node that received the messages; undefined in a standalone log. */
   onCommitted(log: LogId, batch: RecordBatch, writer?: NodeId): void
-  /** This replica was given the state of the log: the records from `from` on that are in it were not told of, and are there to be read. */
+  /** A snapshot was installed. Its records from `from` on bypassed `onCommitted` and must be read from the log. */
   onSkipped?(log: LogId, from: Position): void
 }
 
-/** The side of a log that proposes. */
+/** The proposing side of a log, as the state machine sees it. */
 export interface Proposals {
-  /** The batch whose bytes these are, when it was proposed here: it needs no parsing. */
+  /** Returns the batch if this replica proposed `data`, which saves parsing it. */
   batchOf(data: Buffer): RecordBatch | undefined
   onLeader(term: number): void
   onFollower(): void
 }
 
-/** What all logs of a storage type share. */
+/** The dependencies that all logs of a storage type share. */
 export interface StripeShare {
   readonly ports: StripePorts
   readonly meta: Pick<MetaClient, 'retain'>
@@ -75,16 +76,16 @@ export interface StripeShare {
   readonly entryCache: EntryCache
   readonly unpacker: Unpacker
   readonly backlog: BacklogBounds
-  /** False on a node without data: of a stored log it keeps the newest records, in memory, and the rest is read from other nodes. */
+  /** False on a broker-only node, which caches recent records and reads older ones remotely. */
   readonly keepsRecords: boolean
-  /** Undefined on a node without others. */
+  /** Undefined on a standalone node. */
   readonly node?: NodeId | undefined
   readonly reserve?: AppendReserve | undefined
   /** Defaults to `TABLE_TYPES`. */
   readonly tableTypes?: TableTypes | undefined
 }
 
-/** The store of a log that is not only in memory. */
+/** The components of a replica that writes to the store. */
 export interface StripeStore {
   readonly log: StoredLog
   readonly records: StoredRecords
@@ -101,12 +102,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly retained: RetainedView
   readonly catchUp: CatchUp
   readonly keyReads: KeyReads
-  /** Undefined where nothing but the newest records is kept. */
+  /** Undefined for an in-memory log and on a broker-only node. */
   readonly stored: StripeStore | undefined
-  /** Of a log of type segment: its records stay in the Raft log. */
+  /** Only for a segment log, whose records stay in the Raft log. */
   readonly entries: EntryBatches | undefined
   readonly replacement = new Replacement()
-  /** Where this replica finds what the log remembers beside its records; undefined for a log that is only in memory, of which there is one replica. */
+  /** Also set on a broker-only node, which loads its tables from a snapshot. Undefined for an in-memory log. */
   readonly #storedLog: StoredLog | undefined
   readonly #kv: StripePorts['kv']
   readonly #proposals: Proposals
@@ -115,7 +116,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly #tableSet: TableSet
   readonly #chain = new EntryChain()
   #appliedIndex = 0
-  /** What the log remembers beside its records is as of this entry, if that is not applied yet. */
+  /** After a snapshot, the tables can be ahead of the applied index, up to this entry. */
   #tablesIndex = 0
   /** Position of the next record to be applied: everything before it is committed. */
   #end: Position = 0
@@ -141,7 +142,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.entries = isStored && storage === 'segment' ? new EntryBatches(share.entryCache) : undefined
     this.#storedLog = storage === 'memory' ? undefined : new StoredLog(log, kv, storage === 'segment')
     if (isStored) {
-      const stored = must(this.#storedLog, 'a log that is stored has tables')
+      const stored = must(this.#storedLog, 'a stored log has a store')
       const start = (): Position => this.#start
       const dictionary = new TopicDictionary()
       const records =
@@ -165,12 +166,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.#end
   }
 
-  /** When the last record was appended, as far as it is known. */
+  /** The last append time; a lower bound after a restart. */
   get lastAppendTimeMs(): number {
     return this.#lastAppendTimeMs
   }
 
-  /** Undefined while nobody has written but this node. */
+  /** Undefined in a standalone log, which keeps the older state format. */
   get tablesIndex(): number | undefined {
     return this.tables.writers.isEmpty && this.tables.holdings.isEmpty ? undefined : this.#tablesIndex
   }
@@ -190,12 +191,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return Math.min(this.first, Math.max(this.archive.start, this.tables.trim.position))
   }
 
-  /** What is before `heldFrom` is read from other nodes. */
+  /** Whether records before `localFrom` must be read from other nodes. */
   get isPartial(): boolean {
     return this.#storedLog !== undefined && (this.stored === undefined || this.tables.holdings.own !== undefined)
   }
 
-  /** Of a replica that is partial: all records from here on can be read here. */
+  /** The position from which a partial replica can serve reads locally. */
   get heldFrom(): Position {
     const { own } = this.tables.holdings
     return own?.holding === 'filling' ? Math.min(own.from, this.tail.first) : this.tail.first
@@ -210,7 +211,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.retained.upTo(this.#end)
   }
 
-  /** Replaces all that is in memory by what is stored. */
+  /** Loads the stored state, replacing what is in memory. Resolves with the applied index. */
   async open(): Promise<number> {
     if (this.#storedLog === undefined) return 0
     const loaded = await this.#storedLog.load()
@@ -289,10 +290,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#requireFormat(formatVersion)
     const toldUpTo = this.#end
     await this.replacement.replace(async () => {
-      // Nothing old is written after this.
+      // Drain the write queue, so that no old write lands on the new state.
       await this.stored?.writer.persist()
       await installLogSnapshot(this.#kv, log, chunks)
-      assert((await this.open()) === index, 'a snapshot is of the index that it is announced with')
+      assert((await this.open()) === index, 'a snapshot has its announced index')
       this.catchUp.forget()
       if (this.entries !== undefined) this.releaseBefore(index + 1)
     })
@@ -303,7 +304,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.#chain.hashAt(index)
   }
 
-  /** The log was removed: whatever a read that is under way finds, or fails to find, is of no account. */
+  /** The log was deleted. The results and errors of reads in flight are discarded. */
   get isAbandoned(): boolean {
     return this.#isAbandoned
   }
@@ -313,19 +314,18 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.retained.stop()
   }
 
-  /** Entries from here on are read, so the Raft log keeps them. */
+  /** Raft must keep the entries from this index on, because they hold the log's records. */
   get neededFrom(): number {
     return this.entries === undefined || this.#isPassing() ? Number.POSITIVE_INFINITY : this.#neededFrom
   }
 
-  /** Records that come are not kept. */
   #isPassing(): boolean {
     return this.tables.holdings.own?.holding === 'newest'
   }
 
-  /** The entries before `index` hold no record that retention has left. */
+  /** Lets Raft compact the entries before `index`, which hold no remaining record. */
   releaseBefore(index: number): void {
-    assert(index <= this.#appliedIndex + 1, 'only what is applied is given up')
+    assert(index <= this.#appliedIndex + 1, 'only applied entries are released')
     this.#neededFrom = Math.max(this.#neededFrom, index)
   }
 
@@ -347,19 +347,19 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.tail.storedTo(end)
   }
 
-  /** Records that somebody was owed may have been removed before it: a reader that comes from there is told. */
+  /** Records that a consumer still needed may have been removed before this position. Readers from there are notified of the loss. */
   get missedBefore(): Position {
     return this.#missedBefore
   }
 
-  /** Gives up the records before `position`; takes effect durably with the next persist (L28). `missedBefore`: nobody was owed what lay between it and `position`. */
+  /** Drops the records before `position`, durably with the next persist. No consumer needed those from `missedBefore` on. */
   raiseStart(position: Position, missedBefore = position): void {
     assert(position >= this.#start && position <= this.#end, 'the start of a log moves forward, and never past what is applied')
     this.#start = position
     this.#missedBefore = Math.max(this.#missedBefore, missedBefore)
   }
 
-  /** Returns the reply. */
+  /** Returns the reply to the proposer. */
   #applyEntry(entry: Entry): unknown {
     assert(entry.index > this.#appliedIndex, 'an entry is applied once')
     const { kind, data } = entry
@@ -368,14 +368,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     if (batch?.term === entry.term && batch.basePosition !== this.#end && this.#storedLog !== undefined) return CONFLICTING_ENTRY
     this.#appliedIndex = entry.index
     const reply = this.#applyContent(entry, batch)
-    // While the tables are newer than the entries, a release finds other sequences than elsewhere.
+    // While the tables are ahead of the entries, a release can have another result than on other replicas, so nothing is compared.
     this.#chain.endEntry(entry.index, !this.tables.writers.isEmpty && entry.index >= this.#tablesIndex)
     return reply
   }
 
   #applyContent({ index, term, kind, data }: Entry, batch: RecordBatch | undefined): unknown {
     if (kind === 'normal' && batch === undefined) return this.#applyControl(index, data)
-    // Its positions are those of the term for which it was written: it waited until another began.
+    // The batch got its positions in an earlier term, and they may have been reassigned since.
     const isVoid = batch !== undefined && batch.term !== term
     if (batch === undefined || isVoid) this.stored?.writer.advance(index)
     else this.#applyBatch(index, data, batch)
@@ -434,7 +434,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     if (own?.holding === 'filling') this.releaseBefore(index + 1)
   }
 
-  /** Records of [from, to) for the retained view. What retention has removed was in it before. */
+  /** Reads [from, to) for the retained view. Retention only removes records that the view already has. */
   async #readAgain(from: Position, to: Position): Promise<{ readonly batches: readonly RecordBatch[]; readonly next: Position }> {
     const { batches, next } = await this.catchUp.readMatching(new FilterSet('all'), from, READ_AGAIN_BYTES)
     return { batches, next: Math.min(next, to) }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the logs of one storage type count. The names are declared in service/engine-metrics.ts.
+// The metrics that the logs of one storage type share. Their names are declared in service/engine-metrics.ts.
 import type { Counter, Histogram } from '#base/port/metrics'
 import type { PlanCounters } from './read/catch-up.ts'
 
 export interface StripeMetrics {
   readonly appendedRecords: Counter
   readonly appendedBytes: Counter
-  /** Of each batch: from its proposal to its commit, and what is in it. */
+  /** The time from a batch's proposal to its commit. */
   readonly appendSeconds: Histogram
   readonly batchRecords: Histogram
   readonly batchBytes: Histogram

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The proposing side of one log: gives records their positions, drops those it has already (D14), and answers when they are committed.
+// The proposing side of one log: assigns positions, drops duplicate records, and responds once a batch is committed.
 
 import { assert, must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -36,10 +36,10 @@ import type { EntryReader } from './store/entry-batches.ts'
 import { type Proposals, StripeMachine, type StripePorts, type StripeShare, VOID } from './stripe-machine.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 
-/** A batch that is refused for want of room comes again at once, so the refusal waits. */
+/** Delays a refusal for lack of disk space, because the writer retries immediately. */
 const NO_ROOM_MS = 250
 
-/** Why a log takes nothing: for good, or in the case of 'busy', for a while. */
+/** Why a log accepts no writes. Only 'busy' is temporary. */
 type Closed = 'busy' | 'stopping' | 'removed'
 
 export class Stripe implements Proposals, AppendOwner {
@@ -47,29 +47,27 @@ export class Stripe implements Proposals, AppendOwner {
   readonly #ports: StripePorts
   readonly #metrics: StripeMetrics
   readonly #reserve: AppendReserve | undefined
-  /** Seldom used, and there may be thousands of logs. */
   readonly #cursor = new RecordCursor()
   #proposer: Proposer | undefined
   #isShared = false
   #leading = false
   #closed: Closed | undefined
-  /** Of a log that is being created: what came before it serves. */
+  /** Batches that arrived while the log is being created. */
   #waiting: WaitingAppends | undefined
-  /** Told of each batch that waits. */
   #onWaiting: () => void = () => {}
   #term = 0
   /** Position of the next record to be proposed. */
   #assigned: Position = 0
-  /** A failed proposal has left a hole behind it: nothing is proposed until what came after it has failed too. */
+  /** A failed proposal left a gap in the positions. Nothing is proposed until the later proposals have failed too. */
   #holed = false
   readonly #inFlight = new AppendsInFlight()
-  /** Those of the term that this replica leads. */
+  /** The number of appends in flight that were proposed in the current term. */
   #inFlightOfTerm = 0
   readonly #numbered: NumberedAppends
   readonly #producers: ProducerAppends
-  /** Of a log that other nodes have replicas of. */
+  /** Used only when the log is replicated. */
   readonly #mark: RetainedMark
-  /** Told when none is in flight any more. */
+  /** Called when the last append in flight has settled. */
   #onDrained: () => void = () => {}
   #lastAppendTimeMs = 0
   readonly #control: ControlProposals
@@ -102,7 +100,7 @@ export class Stripe implements Proposals, AppendOwner {
     return this.#leading
   }
 
-  /** `entries`: those of a log of type segment, which reads its records from there. `isShared`: other nodes have replicas too. */
+  /** Attaches the log to its Raft group. A segment log needs `entries` to read its records. */
   connect(proposer: Proposer, entries?: EntryReader, isShared = false): void {
     assert(!this.#leading, 'a log is connected to its group before it is led')
     this.#proposer = proposer
@@ -110,13 +108,13 @@ export class Stripe implements Proposals, AppendOwner {
     if (this.machine.entries !== undefined) this.machine.entries.connect(must(entries, 'a log of type segment is given its entries'))
   }
 
-  /** Resolves when this replica leads, and so knows the true end of the log (L12). */
+  /** Resolves when this replica leads, and therefore knows the true end of the log. */
   whenLeading(): Promise<void> {
     if (this.#leading) return Promise.resolve()
     return new Promise((resolve) => this.#leadingWaiters.push(resolve))
   }
 
-  /** The log is being created, and nothing is in it: what is appended waits until `serve`. `onWaiting` is told each time, once the batch is noted. */
+  /** Queues appends until `serve`, while the log is being created. Calls `onWaiting` after queuing each batch. */
   hold(onWaiting: () => void): void {
     this.#waiting = new WaitingAppends()
     this.#onWaiting = onWaiting
@@ -126,19 +124,19 @@ export class Stripe implements Proposals, AppendOwner {
     return this.#waiting !== undefined
   }
 
-  /** The log is there and led: what has waited goes first. */
+  /** Appends the queued batches, once the log exists and has a leader. */
   serve(): void {
     const waiting = this.#waiting?.take() ?? []
     this.#waiting = undefined
     for (const { batch, done } of waiting) this.append(batch, done)
   }
 
-  /** The log could not be created: what has waited is rejected, and what comes next waits again. */
+  /** Rejects the queued batches when the log could not be created. Later batches are queued again. */
   giveUp(reason: 'busy' | 'stopping' | 'removed'): void {
     for (const { batch, done } of this.#waiting?.take() ?? []) this.#reject(batch, done, reason)
   }
 
-  /** Refuses what comes from now on. */
+  /** Closes the log for shutdown. A leader first proposes its retained mark. */
   stop(): void {
     if (this.#isShared && this.#leading) this.#mark.write()
     this.#mark.rest()
@@ -146,13 +144,13 @@ export class Stripe implements Proposals, AppendOwner {
     this.machine.retained.stop()
   }
 
-  /** Refuses what comes from now on; what was accepted goes its way. */
+  /** Refuses new writes. Appends in flight continue. */
   close(reason: Closed): void {
     this.#closed = reason
     this.giveUp(reason)
   }
 
-  /** Resolves when all that was accepted has its outcome, retained values included. For a log that is closed. */
+  /** After `close`, resolves when all accepted appends have settled, including their retained messages. */
   async drained(): Promise<void> {
     if (this.#inFlight.all.length > 0)
       await new Promise<void>((resolve) => {
@@ -161,26 +159,26 @@ export class Stripe implements Proposals, AppendOwner {
     await new Promise<void>((resolve) => this.machine.retained.whenSettled(this.machine.end, () => resolve()))
   }
 
-  /** The batch that was proposed last, while it has no outcome. */
+  /** The most recent append in flight. */
   get lastInFlight(): Pick<Append, 'follow'> | undefined {
     return this.#inFlight.all.at(-1)
   }
 
-  /** The log was removed. */
+  /** Call when the log is deleted. */
   abandon(): void {
     this.close('removed')
     this.machine.abandon()
   }
 
-  /** The group of a log that was removed has ended: resolves when the store is written to no more. */
+  /** Call after a deleted log's Raft group has stopped. Resolves when the last store write has finished. */
   async ended(): Promise<void> {
     await this.machine.persist()
     this.machine.tail.abandon()
   }
 
-  /** Takes back a `close` that was for a while. */
+  /** Reverts `close('busy')`. */
   reopen(): void {
-    assert(this.#closed === 'busy', 'only what was closed for a while is opened again')
+    assert(this.#closed === 'busy', 'only a temporarily closed log is reopened')
     this.#closed = undefined
   }
 
@@ -192,8 +190,8 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /**
-   * Appends a batch that a node of the cluster sends, maybe not for the first time: what the log has already is answered like the first copy, once that is committed and its
-   * retained values are in meta. `done` is called once, never before this has returned. What is refused was not stored and may be sent again.
+   * Appends a batch from a cluster node. A retry gets the outcome of the original, once that is committed and its retained messages
+   * are in the metadata. `done` is called once, asynchronously. A refused batch was not stored and may be resent.
    */
   appendNumbered(number: AppendNumber, batch: RecordBatch, done: NumberedDone): void {
     const isClosed = this.#closed === 'removed' || this.#closed === 'busy'
@@ -217,8 +215,8 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /**
-   * A sequence of the batch is known here, and may have been released in an entry that other replicas have applied already, as a majority commits without the leader: then it is another
-   * message that has the sequence now. The batch comes again in a moment.
+   * Whether an apparent duplicate may be a new message. A quorum can commit without the leader, so other replicas may already have
+   * applied a release after which the client reused the sequence. The writer retries such a batch shortly.
    */
   #mayBeReleased(number: AppendNumber, batch: RecordBatch): boolean {
     if (!batch.hasSequences) return false
@@ -232,7 +230,7 @@ export class Stripe implements Proposals, AppendOwner {
     return false
   }
 
-  /** `number`: undefined for a batch of the only node that writes. Such a batch is never refused, only rejected. */
+  /** `number` is undefined on a standalone node, where a batch can be rejected but never refused. */
   #appendNew(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): void {
     if (batch.hasSequences) this.#appendOnce(batch, done, number)
     else if (!this.#producers.answers(batch, done, number)) this.#propose(batch, done, number)
@@ -259,8 +257,8 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /**
-   * Forgets a sequence; resolves once that is committed, with false when it was not known. Any replica may be asked. One that does not lead may not have applied the
-   * message yet, so it leaves the answer to the log.
+   * Releases a sequence, from any replica. Resolves after the commit, with whether the sequence was known. A follower always proposes,
+   * because it may not have applied the message yet.
    */
   async release(publisher: number, sequence: number, epoch = 0): Promise<boolean> {
     if (this.isHeld) return false
@@ -270,7 +268,7 @@ export class Stripe implements Proposals, AppendOwner {
     return (await this.#control.release(publisher, sequence, epoch)) || isKnown
   }
 
-  /** Any replica may be asked. */
+  /** Drops all sequences of these publishers. Works on any replica. */
   async forget(publishers: readonly number[]): Promise<void> {
     if (this.isHeld) return
     this.#requireOpen()
@@ -279,8 +277,8 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /**
-   * Removes a topic on all replicas, with the records that it has now: each does so in its next round of retention, or in `TopicRetention.removeTopic`. Resolves when that is
-   * decided, with false when the log does not know the topic. Only of a log that other nodes have replicas of.
+   * Deletes a topic and its current records from a replicated log. Each replica removes them in its next retention round, or in
+   * `TopicRetention.removeTopic`. Resolves after the commit, with whether the topic was known.
    */
   async removeTopic(topic: string): Promise<boolean> {
     const [isKnown] = await this.execute<[boolean]>(encodeRemove(topic))
@@ -293,35 +291,35 @@ export class Stripe implements Proposals, AppendOwner {
     return await new Promise((resolve, reject) => this.#control.propose(command, (reply) => resolve(reply as Reply), reject))
   }
 
-  /** Gives up the records before a position on all replicas. Any replica may be asked; resolves when it holds here. */
+  /** Deletes the records before `position` on all replicas. Works on any replica, and resolves when applied locally. */
   async trim(position: Position): Promise<void> {
     this.#requireOpen()
     await this.#control.trim(position)
   }
 
-  /** Any replica may be asked. Resolves when this one has applied it, with whether it has changed anything. */
+  /** Works on any replica. Resolves when applied locally, with whether the table changed. */
   async changeArchive(change: ArchiveChange): Promise<boolean> {
     this.#requireOpen()
-    // Followers remove nothing after the mark: at its usual pace their disks would have to hold a minute of records beyond the last pack.
+    // Followers remove nothing beyond the retained mark. At its usual interval, they would keep a minute of archived records on disk.
     if (change.kind === 'extend' && this.#isShared && this.#leading) this.#mark.write()
     const [hasChanged] = await this.execute<[boolean]>(encodeArchiveChange(change))
     return hasChanged
   }
 
-  /** Says what the replica of a node is to keep from now on. Only where the log is led; resolves when this replica has applied it. */
+  /** Makes a node's replica partial, or starts its backfill. Leader only; resolves when applied locally. */
   async setHolding(node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
     this.#requireOpen(true)
     await this.#control.hold({ node, holding, since: 0 }, this.#term)
   }
 
-  /** Resolves when no batch is proposed any more that these forbid. Only where the log is led: a follower may have applied a fence before the leader, which is the one to compare. */
+  /** Resolves when no fenced batch can be proposed any more. Leader only: a follower may apply a fence before the leader enforces it. */
   async fence(fences: readonly Fence[]): Promise<void> {
     this.#requireOpen(true)
     const missing = fences.filter(({ node, boot }) => (this.machine.tables.writers.get(node)?.boot ?? 0) < boot)
     await Promise.all(missing.map((fence) => this.#control.fence(fence, this.#term)))
   }
 
-  /** This replica, which was filling, has all records now. */
+  /** Reports that this replica has completed its backfill. */
   async tellWhole({ node, since }: PartialReplica): Promise<void> {
     this.#requireOpen()
     await this.#control.hold({ node, holding: 'whole', since })
@@ -339,7 +337,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#numbered.clear()
     this.#producers.lead(term)
     this.#assigned = this.machine.end
-    // Another leader's clock may have been ahead: the times of a log never fall.
+    // Append times must never decrease, even if the previous leader's clock was ahead.
     this.#lastAppendTimeMs = Math.max(this.#lastAppendTimeMs, this.machine.lastAppendTimeMs)
     if (this.#isShared && this.#closed === undefined) this.#mark.touch()
     for (const resolve of this.#leadingWaiters.splice(0)) resolve()
@@ -348,7 +346,7 @@ export class Stripe implements Proposals, AppendOwner {
   onFollower(): void {
     this.#leading = false
     this.#mark.rest()
-    // The next leader gives their positions to others. What is committed after all is noted when it is applied.
+    // The next leader reassigns the positions in flight. Sequences that do get committed are recorded again when applied.
     this.machine.tables.sequences.withdrawAll(this.machine.end)
   }
 
@@ -385,7 +383,7 @@ export class Stripe implements Proposals, AppendOwner {
     if (this.#inFlight.all.length === 0) this.#onDrained()
   }
 
-  /** The positions of a failed proposal are free again. */
+  /** Frees the positions of a failed proposal. */
   #giveBack(append: Append): void {
     if (append.batch.hasSequences) this.#withdraw(append.batch)
     if (append.end === this.#assigned) this.#assigned = append.base
@@ -433,8 +431,8 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /**
-   * Notes the sequences of a batch at the positions its records will get. Returns the positions of the records that others repeat. What comes late from an earlier
-   * connection was sent again since: it counts as a repetition of the first record.
+   * Reserves the batch's new sequences at their future positions, and returns the positions of the originals of its duplicates. A
+   * record from a superseded connection has been resent since, and counts as a duplicate of position 0.
    */
   #claim(batch: RecordBatch): Position[] {
     const { sequences } = this.machine.tables
@@ -484,7 +482,7 @@ export class Stripe implements Proposals, AppendOwner {
     if (rest !== undefined) this.#propose(rest, settle, number)
     else if (number === undefined) later(settle, outcome)
     else {
-      // Else a later leader would miss this number between its neighbours.
+      // Record the number, or a later leader would see a gap in the writer's numbers.
       const written = encodeWritten({ ...number, base: basePosition, end: Math.max(...originals) + 1 })
       this.#control.propose(
         written,
@@ -501,16 +499,19 @@ export class Stripe implements Proposals, AppendOwner {
       if (cursor.sequence >= 0) this.machine.tables.sequences.withdraw(cursor.publisher, cursor.sequence, cursor.position)
   }
 
-  /** Throws notReady, stopping or notFound, and notLeader when this replica must lead and does not. Else another one is asked, if there is any. */
+  /** Throws notReady, stopping or notFound for a closed log, and notLeader when `mustLead` is not met. */
   #requireOpen(mustLead = !this.#isShared): void {
-    if (this.#closed !== undefined) throw new PlatformError(CLOSED_CODES[this.#closed], `log ${this.machine.log} takes no writes`)
+    if (this.#closed !== undefined) throw new PlatformError(CLOSED_CODES[this.#closed], `log ${this.machine.log} is not accepting writes`)
     if (mustLead && !this.#leading) throw new PlatformError(ERROR_CODES.notLeader, `log ${this.machine.log} is not led by this node`)
   }
 }
 
 const CLOSED_CODES = { busy: ERROR_CODES.notReady, stopping: ERROR_CODES.stopping, removed: ERROR_CODES.notFound } as const
 
-/** Whether the batch has a record that must come before a will which the log has already, committed or on its way. */
+/**
+ * Whether the batch has a message that must precede a will message which is already committed or in flight. This happens when a client
+ * reconnects to another node, which publishes its will, while a slow, unfenced node still holds the message (D-466).
+ */
 function isLateForWill(batch: RecordBatch, cursor: RecordCursor, sequences: SequenceTable): boolean {
   if (!batch.hasBeforeWill) return false
   cursor.reset(batch)
@@ -521,7 +522,7 @@ function isLateForWill(batch: RecordBatch, cursor: RecordCursor, sequences: Sequ
   return false
 }
 
-/** `sequences` has the new ones of the batch at the positions that their records get from `base` on. Undefined when all records are duplicates. */
+/** Copies a batch without its duplicates; undefined if nothing remains. The new sequences must be reserved from `base` on. */
 function withoutDuplicates(batch: RecordBatch, base: Position, sequences: SequenceTable): RecordBatch | undefined {
   const cursor = new RecordCursor()
   const builder = new RecordBatchBuilder()

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The recent batches of a log in memory. For a log of type rocksdb it always holds what the store does not have yet; for a log of type
-// memory it is all there is. All tails that share a budget give up their oldest batch first, whichever log it belongs to.
+// The recent batches of a log, in memory. A stored log's tail always holds the batches that have not been written yet; an in-memory
+// log has nothing else. Tails that share a budget evict the oldest batch first, whichever log it belongs to.
 import { assert } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
-/** What a batch costs beside its bytes: its objects and topic names. An estimate. */
+/** The estimated memory overhead of a batch's objects and topic names. */
 const BATCH_OVERHEAD_BYTES = 256
 const TOPIC_OVERHEAD_BYTES = 64
 
@@ -17,7 +17,7 @@ export interface TailEntry {
   /** Position after its last record. */
   readonly end: Position
   readonly sizeBytes: number
-  /** Age among all entries of the budget. */
+  /** The insertion order among all entries of the budget. */
   readonly order: number
 }
 
@@ -25,7 +25,7 @@ export interface TailEntry {
 export class TailBudget {
   readonly #bytesMax: number
   readonly #onEvict: (sizeBytes: number) => void
-  /** Those that have batches, and some that had: of thousands of logs most are at rest. */
+  /** The non-empty tails, pruned lazily. Most of a node's thousands of logs are idle. */
   readonly #tails = new Set<Tail>()
   #bytes = 0
   #order = 0
@@ -39,7 +39,7 @@ export class TailBudget {
     return this.#bytes
   }
 
-  /** The tail has got its first batch. */
+  /** Call when a tail gets its first batch. */
   join(tail: Tail): void {
     this.#tails.add(tail)
   }
@@ -48,18 +48,18 @@ export class TailBudget {
     this.#tails.delete(tail)
   }
 
-  /** Accounts for an entry; returns its place in the order of age. */
+  /** Accounts for a new entry and returns its `order`. */
   add(sizeBytes: number): number {
     this.#bytes += sizeBytes
     return this.#order++
   }
 
-  /** An entry has been given up without need. */
+  /** Accounts for entries that a tail dropped by itself. */
   release(sizeBytes: number): void {
     this.#bytes -= sizeBytes
   }
 
-  /** Evicts the oldest batches over the bound, but for those that must stay. */
+  /** Evicts the oldest evictable batches until the budget is met. */
   trim(): void {
     while (this.#bytes > this.#bytesMax) {
       let oldest: Tail | undefined
@@ -84,7 +84,7 @@ export class Tail {
   readonly #entries = new Ring<TailEntry>()
   #first: Position
   #end: Position
-  /** Batches that end at or below it are elsewhere too, or need not be kept. */
+  /** Batches that end at or before this position may be evicted. */
   #storedEnd: Position
   #sizeBytes = 0
 
@@ -96,7 +96,7 @@ export class Tail {
     this.#storedEnd = volatile ? Number.POSITIVE_INFINITY : position
   }
 
-  /** Everything that is kept of [first, end) is here. */
+  /** The tail holds every record in [first, end) that the log keeps. */
   get first(): Position {
     return this.#first
   }
@@ -105,12 +105,12 @@ export class Tail {
     return this.#end
   }
 
-  /** Everything before it is in the store; no limit for a tail that is all there is. */
+  /** All records before this position are in the store. Infinity for a volatile tail. */
   get storedEnd(): Position {
     return this.#storedEnd
   }
 
-  /** What its batches count for in the budget. */
+  /** The bytes charged to the budget. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -119,7 +119,7 @@ export class Tail {
     return this.#entries.size
   }
 
-  /** Begins again, empty, at a position read from the store. */
+  /** Empties the tail and restarts it at the stored end. */
   begin(position: Position): void {
     this.#budget.release(this.#sizeBytes)
     this.#entries.clear()
@@ -138,7 +138,7 @@ export class Tail {
     this.#budget.trim()
   }
 
-  /** Passes over records of which nothing is kept. */
+  /** Advances past records that are not kept. */
   skip(end: Position): void {
     this.#end = end
     if (this.count === 0) this.#first = end
@@ -164,13 +164,13 @@ export class Tail {
     return oldest.sizeBytes
   }
 
-  /** Gives up what lies before `position` and is in the store too. */
+  /** Evicts the stored batches that start before `position`. */
   evictStored(position: Position): void {
     for (let oldest = this.oldestEvictable(); oldest !== undefined && oldest.base < position; oldest = this.oldestEvictable())
       this.#budget.release(this.evictOldest())
   }
 
-  /** The log is gone, and its batches with it. */
+  /** Frees the batches of a deleted log. */
   abandon(): void {
     this.#budget.leave(this)
     this.#budget.release(this.#sizeBytes)

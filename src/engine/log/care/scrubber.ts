@@ -271,7 +271,7 @@ export class Scrubber {
     for (const { from, to, topics } of ranges) {
       if (known.some((range) => range.from === from && range.to === to)) continue
       const remedy = 'restore them from a copy, or remove the damaged range'
-      this.#ports.logger.log('error', 'stored records are damaged and are not served', { log, from, to, topics: topics.join(' '), remedy })
+      this.#ports.logger.log('error', 'stored records are corrupt and are not served', { log, from, to, topics: topics.join(' '), remedy })
     }
   }
 
@@ -343,4 +343,4 @@ async function chunksOf({ stored, tail }: StripeMachine, from: Position, to: Pos
   return await log.chunks(await log.chunkBaseAt(from), Math.min(to, tail.storedEnd), CHUNKS_STEP)
 }
 
-const nameOf = (key: Buffer): string => `the value of key ${key.toString('hex', 0, KEY_BYTES_SHOWN)} is not what was written`
+const nameOf = (key: Buffer): string => `the value of key ${key.toString('hex', 0, KEY_BYTES_SHOWN)} does not match its checksum`

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns consecutive batches of a log into one chunk: a run for each topic. One topic is then one range of keys, and the more
-// batches are waiting the fewer and larger the writes are (D-401).
+// Groups consecutive batches of a log into a chunk with one run per topic. Each topic is then one key range, and a longer backlog
+// makes fewer, larger writes (D-401).
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -11,17 +11,17 @@ import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
 
 /** A chunk is closed when it has this many bytes. A larger batch is a chunk of its own. */
 const CHUNK_BYTES = 64 * 1024
-/** The batches of a chunk were appended within this time: its runs know only the time of the first. */
+/** Bounds the append times within a chunk, because its runs store only the time of the first batch. */
 export const CHUNK_SPAN_MS_MAX = 100
 /** Builders kept for the next chunk. */
 const BUILDERS_KEPT = 64
 
-/** Fills one chunk at a time. One serves all logs of a storage type: a chunk is filled and closed within one turn. */
+/** Builds one chunk at a time. All logs of a storage type share an instance, because a chunk is built synchronously. */
 export interface ChunkWriter {
   readonly isEmpty: boolean
   /** Whether the chunk must be closed before this batch, which is in entry `entry`. */
   isFullFor(batch: RecordBatch, entry: number): boolean
-  /** `topics` are those of the batch, in its order. */
+  /** `topics` is parallel to `batch.topics`. */
   add(batch: RecordBatch, topics: readonly Topic[], end: Position, entry: number): void
   /** Adds the operations that store the chunk, and its new topics. Returns how many runs it has, and the bytes of its records. */
   close(keys: LogKeys, operations: KvOperation[]): { readonly runs: number; readonly bytes: number }
@@ -33,11 +33,11 @@ export class ChunkBuilder implements ChunkWriter {
   #bytes = 0
   #end: Position = 0
   readonly #cursor = new RecordCursor()
-  /** Place of a topic among those of the chunk. */
+  /** The index of each topic in `#slotTopics`. */
   readonly #slots = new Map<Topic, number>()
   readonly #slotTopics: Topic[] = []
   readonly #builders: RecordBatchBuilder[] = []
-  /** Slot of each topic of the batch at hand. */
+  /** The slot of each topic of the current batch. */
   readonly #slotOf: number[] = []
 
   isFullFor(batch: RecordBatch): boolean {

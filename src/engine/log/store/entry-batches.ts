@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Record batches read back from the Raft log by the index of their entry. Neighbours cost one read, and the most recent ones are kept, because
-// several sessions that catch up on the same log follow each other closely.
+// Reads record batches back from the Raft log by entry index. Adjacent entries share one read. Recent batches are cached, because
+// sessions that catch up on the same log often read the same entries.
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,19 +14,18 @@ import type { EntryCache, EntryShelf } from './entry-cache.ts'
 export interface EntryReader {
   /** Entries [from, to), at least one and then at most `bytesMax` of data. Rejects with offsetOutOfRange when retention has removed them, and with dataDamaged. */
   read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>
-  /** Some bytes of entries that ascend, not verified. Rejects with offsetOutOfRange too. */
+  /** Reads byte ranges of entries, in ascending order and without verification. Also rejects with offsetOutOfRange. */
   readPieces(pieces: readonly EntryPiece[]): Promise<readonly Buffer[]>
 }
 
-/** Most bytes of one read. */
 const READ_BYTES_MAX = 1024 * 1024
-/** Reads under way at once: each waits for the disk. */
+/** The maximum number of concurrent disk reads. */
 const READS_MAX = 16
 
-/** 'gone': retention has removed it, or a neighbour that was read with it. 'other': it holds no records. */
+/** 'gone': retention removed the entry, or an adjacent one in the same read. 'other': the entry holds no records. */
 export type EntryContent = RecordBatch | 'gone' | 'other'
 
-/** Neighbouring entries, [from, to). */
+/** Consecutive entries [from, to). */
 interface Stretch {
   readonly from: number
   to: number
@@ -36,7 +35,7 @@ export class EntryBatches {
   #reader: EntryReader | undefined
   readonly #cache: EntryCache
   readonly #kept: EntryShelf = new Map()
-  /** Entries that readers needed: kept here, and read. */
+  /** Cache statistics, in entries. */
   hits = 0
   misses = 0
 
@@ -48,7 +47,7 @@ export class EntryBatches {
     this.#reader = reader
   }
 
-  /** What these entries hold, ascending: the first, and of the others as many as come to about `bytesMax`. */
+  /** Reads the entries at ascending indexes: always the first, then up to about `bytesMax`. */
   async read(indexes: readonly number[], bytesMax: number): Promise<readonly EntryContent[]> {
     const contents: EntryContent[] = []
     let bytes = 0
@@ -64,7 +63,7 @@ export class EntryBatches {
     return contents
   }
 
-  /** Reads entries [from, to) from the disk, whatever is kept here. Rejects with dataDamaged. */
+  /** Reads entries [from, to) from disk, bypassing the cache. Rejects with dataDamaged. */
   async verify(from: number, to: number): Promise<void> {
     for (let at = from; at < to; ) {
       const entries = await this.#entries(at, to, READ_BYTES_MAX)
@@ -74,7 +73,7 @@ export class EntryBatches {
     }
   }
 
-  /** The next stretches from `at` on, as far as one round of reads gets: the first is in it for certain. */
+  /** One round of parallel reads from `indexes[at]` on. The result always includes that first entry. */
   async #readSome(indexes: readonly number[], at: number, bytesMax: number): Promise<Map<number, EntryContent>> {
     const found = new Map<number, EntryContent>()
     const stretches: Stretch[] = []
@@ -101,7 +100,7 @@ export class EntryBatches {
     else
       for (const { index, term, kind, data } of entries) {
         const batch = kind === 'normal' && isBatch(data) ? RecordBatch.parseVerified(batchBytesOf(data)) : undefined
-        // One that was proposed in another term than it was written for is in the log and not among its records (stripe-machine.ts).
+        // A batch stamped with another term than its entry is void (stripe-machine.ts).
         if (batch?.term !== term) {
           found.set(index, 'other')
           continue
@@ -111,12 +110,12 @@ export class EntryBatches {
       }
   }
 
-  /** Some bytes of entries that ascend, not verified; undefined when retention has removed some of them. Rejects with dataDamaged. */
+  /** Reads ascending, unverified byte ranges; undefined when retention has removed any of the entries. Rejects with dataDamaged. */
   readPieces(pieces: readonly EntryPiece[]): Promise<readonly Buffer[] | undefined> {
     return unlessGone(this.#connected.readPieces(pieces))
   }
 
-  /** Undefined when retention has removed some of them. */
+  /** Undefined when retention has removed any of the entries. */
   #entries(from: number, to: number, bytesMax: number): Promise<readonly Entry[] | undefined> {
     return unlessGone(this.#connected.read(from, to, bytesMax))
   }

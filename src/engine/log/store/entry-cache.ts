@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bounds the batches that readers of segment logs keep, over all logs of a node: what was read first goes first.
+// A FIFO cache of batches read from segment logs, with one size limit for all logs of a node.
 import { must } from '#base/assert'
 import type { RecordBatch } from '#contract/record/record-batch'
 
-/** What a batch that is kept takes besides its bytes, about. */
+/** The estimated memory overhead of a cached batch. */
 const OVERHEAD_BYTES = 256
-/** Of a batch smaller than this a copy is kept: itself it would hold all that was read with it, or a slab of Node's pool, and nobody would count that. */
+/** Smaller batches are copied. A slice would pin its whole read buffer, or a slab of Node's pool, without being charged for it. */
 const COPIED_BYTES_MAX = 4096
 
 /**
- * Emptied when the batch is given up. A Map that changes all the time holds what was deleted from it until the next full collection, so with the batches
- * themselves in it, all that is read would grow old (D-837).
+ * Cleared on eviction. A Map with constant turnover keeps deleted values alive until the next full GC, so storing batches directly
+ * would promote all of them to the old generation (D-837).
  */
 interface Place {
   batch: RecordBatch | undefined
@@ -23,7 +23,7 @@ export type EntryShelf = Map<number, Place>
 
 export class EntryCache {
   readonly #bytesMax: number
-  /** In the order of reading. */
+  /** Oldest first. */
   readonly #places = new Set<Place>()
   #bytes = 0
 
@@ -42,7 +42,7 @@ export class EntryCache {
       if (this.#bytes <= this.#bytesMax) return
       this.#places.delete(oldest)
       oldest.shelf.delete(oldest.index)
-      this.#bytes -= sizeOf(must(oldest.batch, 'a place that is listed has its batch'))
+      this.#bytes -= sizeOf(must(oldest.batch, 'a live cache slot has a batch'))
       oldest.batch = undefined
     }
   }

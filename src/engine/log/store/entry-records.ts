@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The records of a log of type segment: the Raft log is the data log, and the store holds only references. What has much of its chunk is read by whole
-// entries, what has little of it by pieces.
+// Reads the records of a segment log, where the Raft log is the data log and the store holds only references. A topic that fills much
+// of a chunk is read by whole entries, a sparse one by byte ranges (pieces).
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 import { PieceRuns, type TopicPart } from '../read/piece-runs.ts'
@@ -13,21 +13,20 @@ import type { Reference } from './reference.ts'
 import type { StoredLog } from './stored-log.ts'
 import type { RecordSet, StoredRecords, TopicReader } from './stored-records.ts'
 
-/** References read at first, over all topics, and then in a page of one topic; at least one of each. */
+/** The initial read-ahead over all topics (at least one reference each), and the largest later page of one topic. */
 const FIRST_COUNT = 4
 const PAGE_COUNT_MAX = 64
-/** Chunks of which records are asked for together. */
+/** The maximum number of chunks fetched together. */
 const CHUNKS_MAX = 64
-/** A chunk in which no more than this part of the topics is wanted is not read whole. */
+/** A chunk is read by pieces when at most this fraction of its topics is wanted. */
 const WANTED_PART = 1 / 8
 
-/** An entry that is read whole, and what of it may be seen: its records of other topics may have been removed. */
+/** An entry to read in full. Only listed topics are visible, because the others may have been removed. */
 interface WholeEntry {
   readonly index: number
   readonly isListed: (topic: string) => boolean
 }
 
-/** How the records of a log are read, of single topics and of all. */
 export class EntryRecords implements StoredRecords {
   readonly #log: StoredLog
   readonly #dictionary: TopicDictionary
@@ -61,12 +60,12 @@ export class EntryRecords implements StoredRecords {
     return sets.sort((a, b) => (a[0]?.basePosition ?? 0) - (b[0]?.basePosition ?? 0))
   }
 
-  /** By base, the parts of chunks of which few topics are wanted, each of which is referred to by pieces. */
+  /** By chunk base, the parts of the chunks that can be read by pieces: few topics are wanted, and all have piece references. */
   async #sparseParts(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<ReadonlyMap<Position, readonly TopicPart[]>> {
     const parts = new Map<Position, readonly TopicPart[]>()
     for (const { base, topicIds: ids, extent } of chunks) {
       const wanted = ids.flatMap((id) => (topicIds.has(id) ? (this.#dictionary.byId(id) ?? []) : []))
-      // What has no entry any more is all in its references.
+      // A chunk without entries has its records inline in the references.
       if (wanted.length === 0 || (wanted.length > ids.length * WANTED_PART && extent?.count !== 0)) continue
       const references = await this.#log.referencesAt(wanted.map(({ id }) => ({ topicId: id, base })))
       const found = wanted.flatMap((topic, at) => {
@@ -86,7 +85,7 @@ export class EntryRecords implements StoredRecords {
 
 const everything = (): boolean => true
 
-/** Reads entries whole, and leaves out of them what may not be seen. */
+/** Reads whole entries and filters out removed records. */
 class EntryReads {
   readonly #log: StoredLog
   readonly #batches: EntryBatches
@@ -99,7 +98,7 @@ class EntryReads {
     this.#neededFrom = neededFrom
   }
 
-  /** The first entry, and of the others as many as come to about `bytesMax`: each that has records as a set. `count`: how many entries that were. */
+  /** Reads at least one entry, and up to about `bytesMax`. Each entry with records yields a set; `count` is the number of entries read. */
   async read(entries: readonly WholeEntry[], bytesMax: number): Promise<{ readonly sets: readonly RecordSet[]; readonly count: number }> {
     const contents = await this.#batches.read(
       entries.map(({ index }) => index),
@@ -122,7 +121,7 @@ interface Lane {
   readonly topic: Topic
   references: readonly Reference[]
   at: number
-  /** The store has no more of them. */
+  /** The store has no further references of the topic. */
   last: boolean
 }
 
@@ -135,12 +134,12 @@ class TopicEntries implements TopicReader {
   readonly #from: Position
   readonly #to: Position
   #lanes: Lane[] | undefined
-  /** What is read next: one of the two is empty. */
+  /** The next read uses either `#wholes` or `#parts`, never both. */
   #wholes: WholeEntry[] = []
   #parts: TopicPart[] = []
   #ready: readonly RecordSet[] = []
   #readyAt = 0
-  /** Grows, so that a reader of one message costs one chunk. */
+  /** Starts small, so that reading one message costs one chunk. */
   #chunksMax = 1
 
   constructor(log: StoredLog, entries: EntryReads, pieces: PieceRuns, topics: readonly Topic[], from: Position, to: Position) {
@@ -168,7 +167,7 @@ class TopicEntries implements TopicReader {
     return this.#ready[this.#readyAt++] as RecordSet
   }
 
-  /** Takes the next chunks that have any of the topics and are read in the same way, as many as come to about `bytesLeft`. None at the end. */
+  /** Plans the next read: about `bytesLeft` of consecutive chunks that are read the same way. Plans nothing at the end. */
   async #refer(bytesLeft: number): Promise<void> {
     this.#lanes ??= await this.#open()
     let bytes = 0
@@ -188,7 +187,7 @@ class TopicEntries implements TopicReader {
     this.#chunksMax = Math.min(CHUNKS_MAX, this.#chunksMax * 4)
   }
 
-  /** What the next chunk has of the topics. */
+  /** The wanted parts of the next chunk. */
   async #nextParts(lanes: readonly Lane[]): Promise<readonly TopicPart[]> {
     const empty = lanes.filter((lane) => lane.at === lane.references.length && !lane.last)
     if (empty.length > 0) await Promise.all(empty.map((lane) => this.#refill(lane)))

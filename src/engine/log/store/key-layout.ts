@@ -24,13 +24,13 @@ import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 
-/** Raised with each change of any value, so that a store of another version is refused at the start and not when it is read. */
+/** Raised whenever the format of any value changes, so that an incompatible store is refused at startup rather than on first read. */
 const STATE_VERSION = 3
 const STATE_BYTES = 1 + 8 + 8 + 8 + 4 + 8 + 8 + 8 + 8
-/** Of a log in a cluster: a program that does not know it would forget the numbers of writers. */
+/** Used by logs in a cluster, to lock out programs that would ignore the writer table. */
 const STATE_CLUSTER_VERSION = 4
 const STATE_CLUSTER_BYTES = STATE_BYTES + 8
-/** The one before, which had no "missed before". */
+/** Version 2 had no "missed before" field. */
 const STATE_2_BYTES = STATE_BYTES - 8
 const STATE_LENGTHS: ReadonlyMap<number, number> = new Map([
   [2, STATE_2_BYTES],
@@ -40,7 +40,7 @@ const STATE_LENGTHS: ReadonlyMap<number, number> = new Map([
 const CHUNK_HEADER_BYTES = 20
 const EXTENT_BYTES = 12
 const TRIMMED = 0x8000_0000
-/** What all keys of a log begin with. */
+/** Length of the prefix that all keys of a log share. */
 export const LOG_PREFIX_BYTES = 5
 /** Length of the log prefix and the key kind. */
 export const PREFIX_BYTES = LOG_PREFIX_BYTES + 1
@@ -58,7 +58,7 @@ const KIND = {
 /** The key kinds that no table may use. */
 export const RESERVED_KEY_KINDS: readonly string[] = Object.values(KIND).map((kind) => String.fromCharCode(kind))
 
-/** What a log's state says besides its records. */
+/** The per-log state record, rewritten with every store write. */
 export interface StoredState {
   /** Entries up to this index are in the state. */
   readonly appliedIndex: number
@@ -69,25 +69,25 @@ export interface StoredState {
   readonly nextTopicId: number
   /** Bytes of all runs. */
   readonly storedBytes: number
-  /** Last positions of topics are stored as of this position; later ones follow from the chunks. */
+  /** The topics' stored last positions are complete up to this position; later ones are recovered from the chunks. */
   readonly topicsSavedUpTo: Position
-  /** Retained values of records before this position are certainly in meta. */
+  /** All retained messages before this position are in the metadata. */
   readonly retainedUpTo: Position
-  /** Records that somebody was owed may have been removed before this position. */
+  /** Records that a consumer still needed may have been removed before this position. */
   readonly missedBefore: Position
-  /** Sequences, writers and the mark are as of this entry when it is above `appliedIndex`. Absent in a log that nobody writes to but its own node. */
+  /** After a snapshot, the tables can be ahead of `appliedIndex`, up to this entry. Absent in a standalone log. */
   readonly tablesIndex?: number
 }
 
-/** The entries of the Raft log between which the records of a chunk are. */
+/** The range of Raft entries that holds a chunk's records. Empty when the records were relocated to the store. */
 export interface Extent {
   readonly first: number
   readonly count: number
-  /** The entries may have records of topics that the chunk does not list: they were removed. */
+  /** The entries may contain removed records, of topics that the chunk no longer lists. */
   readonly isTrimmed: boolean
 }
 
-/** What is known of a chunk without reading its runs. */
+/** The index entry for a range of consecutive records. */
 export interface Chunk {
   readonly base: Position
   readonly end: Position
@@ -100,7 +100,6 @@ export interface Chunk {
   readonly extent: Extent | undefined
 }
 
-/** Everything that the store has of a log. */
 export function keysOfLog(log: LogId): KvRange {
   const gte = Buffer.alloc(LOG_PREFIX_BYTES)
   gte.write('e', 0, 'latin1')
@@ -108,7 +107,7 @@ export function keysOfLog(log: LogId): KvRange {
   return { gte, lt: prefixEnd(gte) }
 }
 
-/** Everything that it has of the logs from this one on. */
+/** The keys of this log and of all logs with a higher id. */
 export const keysFromLog = (log: LogId): KvRange => ({ gte: keysOfLog(log).gte, lt: Buffer.from('f', 'latin1') })
 
 export const logOfKey = (key: Buffer): LogId => key.readUInt32BE(1)
@@ -166,7 +165,7 @@ export class LogKeys {
     this.#topic = kindPrefix(log, KIND.topic)
   }
 
-  /** `hash` is that of the key of the record at `position`. */
+  /** A key of the record key index. `hash` is the crc32c of the record's key. */
   recordKey(topicId: number, hash: number, position: Position): Buffer {
     const key = Buffer.allocUnsafe(PREFIX_BYTES + 16)
     this.#recordKey.copy(key)
@@ -233,7 +232,7 @@ export class LogKeys {
   }
 }
 
-/** Whether a key is that of a run: damage there concerns the records of one topic in one chunk, and nothing else. */
+/** Whether the key belongs to a run. Corruption there affects only one topic in one chunk. */
 export const isRecordKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.run
 
 export const isChunkKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.chunk
@@ -244,9 +243,9 @@ export const isStateKey = (key: Buffer): boolean => key.length === PREFIX_BYTES 
 export const storedEndOf = ({ key, value }: KvPair): { readonly log: LogId; readonly end: Position } | undefined =>
   isStateKey(key) ? { log: logOfKey(key), end: decodeState(value).end } : undefined
 
-/** Position in the key of a record with a key. */
+/** The position in a key of the record key index. */
 export const recordKeyPositionOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 8)
-/** Position of the record, the run or the chunk that a key belongs to; undefined for what the log has beside its records. */
+/** The position of the record, run or chunk that a key belongs to; undefined for other keys. */
 export function positionOfKey(key: Buffer): Position | undefined {
   const kind = key[LOG_PREFIX_BYTES]
   if (kind === KIND.recordKey) return recordKeyPositionOf(key)
@@ -316,11 +315,11 @@ export function encodeChunk(end: Position, appendTimeMs: number, size: number, t
   return bytes
 }
 
-/** Takes a chunk out of the store with all its runs. */
+/** The operations that delete a chunk and its runs. */
 export const removalOf = ({ base, topicIds }: Chunk, keys: LogKeys): readonly KvOperation[] =>
   [...topicIds.map((id) => keys.run(id, base)), keys.chunk(base)].map((key) => ({ key, value: undefined }))
 
-/** `hasExtent`: of a log of type segment. Throws dataDamaged. */
+/** `hasExtent` is true in segment logs. Throws dataDamaged. */
 export function decodeChunk(key: Buffer, value: Buffer, hasExtent: boolean): Chunk {
   const header = CHUNK_HEADER_BYTES + (hasExtent ? EXTENT_BYTES : 0)
   if (value.length < header || value.length % 4 !== 0) throw damaged(`chunk ${chunkBaseOf(key)} has ${value.length} bytes`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A whole entry of a segment log without the records that were removed from the index: their bytes stay in the file until it goes, and nobody may read them.
+// Filters removed records out of a segment log's entries. Their bytes remain until the file is deleted, but must not be served.
 import { must } from '#base/assert'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'

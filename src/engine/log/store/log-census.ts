@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the logs in pairs of the store, for a backup that says what is in it.
+// Lists the logs and their offset ranges from a stream of store pairs, for the summary of a backup.
 import type { KvPair } from '#base/port/kv'
 import { decodeState, isStateKey, logOfKey } from './key-layout.ts'
 

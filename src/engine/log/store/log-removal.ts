@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the key-value store keeps of logs that are gone: finding it, and removing it. May be interrupted at any point and done again.
+// Finds and deletes the stored keys of deleted logs. Safe to interrupt and repeat.
 import type { Kv } from '#base/port/kv'
 import type { LogId } from '#contract/client/engine-client'
 import { keysFromLog, keysOfLog, logOfKey } from './key-layout.ts'
@@ -7,7 +7,7 @@ import { keysFromLog, keysOfLog, logOfKey } from './key-layout.ts'
 /** Keys removed in one write. */
 const KEYS_STEP = 1000
 
-/** The logs from `first` on of which the store has anything, ascending. Costs a look-up for each. */
+/** The ids of the logs from `first` on that have stored keys, ascending. Costs one lookup per log. */
 export async function storedLogs(kv: Kv, first: LogId): Promise<readonly LogId[]> {
   const logs: LogId[] = []
   for (let from = first; ; ) {
@@ -19,7 +19,7 @@ export async function storedLogs(kv: Kv, first: LogId): Promise<readonly LogId[]
   }
 }
 
-/** Removes everything of a log; resolves when that is durable. Nothing may be written to it meanwhile. */
+/** Durably deletes all keys of a log. The log must not be written meanwhile. */
 export async function removeStoredLog(kv: Kv, log: LogId): Promise<void> {
   for (let isLast = false; !isLast; ) {
     const pairs = await kv.scan({ ...keysOfLog(log), limit: KEYS_STEP })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The entries of the store by which the records of a topic are found that have a key.
+// The record key index, which finds a topic's records by key.
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { KvOperation } from '#base/port/kv'
@@ -9,7 +9,7 @@ import type { LogKeys } from './key-layout.ts'
 
 const NOTHING = Buffer.alloc(0)
 
-/** Adds those of a batch to `operations`. `topics`: of the batch, in its order. */
+/** Adds the index entries of a batch to `operations`. `topics` is parallel to `batch.topics`. */
 export function addRecordKeys(
   keys: LogKeys,
   batch: RecordBatch,

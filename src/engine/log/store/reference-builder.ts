@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns consecutive batches of a log of type segment into one chunk that holds no record: for each topic where in the Raft log its records are.
+// Groups consecutive batches of a segment log into a chunk that holds, for each topic, a reference to its records in the Raft log.
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -10,20 +10,20 @@ import { CHUNK_SPAN_MS_MAX, type ChunkWriter } from './chunk-builder.ts'
 import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
 import { ReferenceWriter } from './reference.ts'
 
-/** A chunk is closed when its batches have this many bytes: a reader without a topic goes through all of them. */
+/** A chunk is closed at this size, because a chunk scan reads all its batches. */
 const CHUNK_BYTES = 128 * 1024
-/** So many packed batches share a chunk up to this larger size: their readers take a mebibyte at a time, and each chunk costs them and the store two keys. */
+/** A few packed batches may share a larger chunk: their consumers fetch 1 MiB at a time, and every chunk costs two keys. */
 const PACKED_CHUNK = { batchCount: 5, bytes: 512 * 1024 } as const
-/** A chunk spans fewer entries than this: those without records between them are read along. */
+/** Bounds the entries that a chunk spans, because those without records are read too. */
 const CHUNK_ENTRIES_MAX = 0x1_0000
-/** A topic with less than this part of the bytes of a chunk is referred to by pieces: what is written then returns many times when it is read. */
+/** A topic below this fraction of a chunk's bytes is referenced by pieces. The larger reference pays off in smaller reads. */
 const PIECES_PART = 1 / 4
-/** Spans for which there is room in the next chunk. */
+/** The span arrays are reused up to this length. */
 const SPANS_KEPT = 16_384
 
 const NONE = -1
 
-/** What a chunk has of one topic. Its spans are a list, linked by their numbers. */
+/** One topic's records in the chunk. Its spans form a list linked through `#spanNext`. */
 interface Slot {
   readonly topic: Topic
   recordCount: number
@@ -38,11 +38,11 @@ export class ReferenceBuilder implements ChunkWriter {
   #bytes = 0
   #end: Position = 0
   readonly #slots = new Map<Topic, Slot>()
-  /** Slot of each topic of the batch at hand. */
+  /** The slot of each topic of the current batch. */
   readonly #slotOf: (Slot | undefined)[] = []
   readonly #cursor = new SpanCursor()
   readonly #writer = new ReferenceWriter()
-  /** By number of the span: the place of its batch, its bytes there, and the next span of the topic. */
+  /** Parallel arrays by span: the batch index, the byte range in that batch, and the topic's next span. */
   #spanBatch: number[] = []
   #spanStart: number[] = []
   #spanEnd: number[] = []

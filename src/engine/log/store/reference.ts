@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the records of one topic in one chunk of a segment log are: in which entries, and, when they are few among others, at which bytes of them.
+// A reference locates one topic's records in a chunk of a segment log: by entry, and for a sparse topic also by byte range.
 //
-//   reference := crc u32 | kind u8 | records | bytes | first entry | whole, pieces or held  of the topic, in the chunk
+//   reference := crc u32 | kind u8 | records | bytes | first entry | whole, pieces or inline
 //   whole     := entry*                                            kind 1      the entries after the first
 //   pieces    := append time | term | sum u32 | piece*             kind 2      `sum` is the CRC-32C of the bytes of all pieces, one after the other
-//   held      := record batch                                     kind 3      the records themselves: their entries are gone
+//   inline    := record batch                                       kind 3      the records themselves: their entries are gone
 //   piece     := entry | base? | gap | length                                  consecutive records
 //
-// Where no width is given, integers are LEB128. `entry` is the distance to the entry before, which is 0 for the first piece and for one of the same entry. `base` is the distance of the base
-// position of the entry to that of the entry before, or to that of the chunk; a piece that goes on in the same entry has none. `gap` counts from the end of the
-// piece before, or from the end of the header of the batch. Both checksums begin with the key, so that a reference and records of another place are neither.
+// Integers without a width are LEB128. `entry` is the delta from the previous entry: 0 for the first piece and within one entry.
+// `base` is the delta of the entry's base position from the previous entry's, or the chunk's; it is omitted within one entry. `gap`
+// counts from the end of the previous piece, or of the batch header. Both checksums are seeded with the key, which detects a misplaced
+// reference or misplaced records.
 
 import { copyBytes } from '#base/binary/byte-copier'
 import { ByteReader } from '#base/binary/byte-reader'
@@ -24,7 +25,7 @@ import { damaged, runBaseOf } from './key-layout.ts'
 
 const KIND = { whole: 1, pieces: 2, held: 3 } as const
 const HEAD_BYTES = 5
-/** A piece, and what is before the first. */
+/** Enough for one piece, or for the header. */
 const ROOM_BYTES = 64
 
 /** Consecutive records in the batch that an entry holds. */
@@ -33,13 +34,13 @@ export interface Piece {
   readonly index: number
   /** Base position of its batch. */
   readonly base: Position
-  /** Of the first byte, in the data of the entry. */
+  /** The byte offset in the entry's data. */
   readonly offset: number
   readonly length: number
 }
 
 export interface Pieces {
-  /** Of the first batch of the chunk, ms since 1970. */
+  /** The append time of the chunk's first batch, ms since 1970. */
   readonly appendTimeMs: number
   readonly term: number
   /** CRC-32C of the bytes of all pieces, seeded with `keySum` of the reference. */
@@ -50,22 +51,22 @@ export interface Pieces {
 
 /** The records of one topic in one chunk. */
 export interface Reference {
-  /** Of the chunk. */
+  /** The chunk's base position. */
   readonly base: Position
   readonly recordCount: number
   /** Bytes of the records as they are in their batches. */
   readonly recordBytes: number
-  /** Indexes of the entries that have them, ascending. */
+  /** The indexes of the entries that hold the records, ascending. */
   readonly entries: readonly number[]
-  /** Undefined when the topic has so much of the chunk that its entries are better read whole. */
+  /** Undefined when the topic fills so much of the chunk that reading whole entries is cheaper. */
   readonly pieces: Pieces | undefined
-  /** The records, when they are here and in no entry. Then `entries` names one that never goes, and there are no pieces to read. */
+  /** Records that were relocated into the reference. `entries` is then [Infinity], which is never compacted, and `pieces` is empty. */
   readonly held?: RecordBatch
 }
 
 const NO_PIECES: Pieces = Object.freeze({ appendTimeMs: 0, term: 0, sum: 0, list: Object.freeze([]) })
 
-/** The value for this key that has the records in it. */
+/** Encodes a reference that contains its records. */
 export function encodeHeld(key: Buffer, recordCount: number, run: Buffer): Buffer {
   const head = Buffer.alloc(HEAD_BYTES + 4)
   head[4] = KIND.held
@@ -81,10 +82,10 @@ function decodeHeld(base: Position, value: Buffer): Reference {
   return { base, recordCount, recordBytes: held.bytes.length, entries: [Number.POSITIVE_INFINITY], pieces: NO_PIECES, held }
 }
 
-/** What checksums that belong to a key begin with. */
+/** The seed of the checksums that are stored under a key. */
 export const keySum = (key: Buffer): number => crc32c(key)
 
-/** Encodes references one after the other. */
+/** A reusable encoder of references. */
 export class ReferenceWriter {
   #bytes = Buffer.allocUnsafe(1024)
   #at = 0
@@ -99,7 +100,7 @@ export class ReferenceWriter {
     this.#begin(KIND.whole, recordCount, recordBytes, firstEntry)
   }
 
-  /** Begins one to pieces, which follow by `piece`. */
+  /** Starts a reference to pieces, which are added with `piece`. */
   beginPieces(
     key: Buffer,
     base: Position,
@@ -119,7 +120,7 @@ export class ReferenceWriter {
     this.#end = -1
   }
 
-  /** The next whole entry; the one before again changes nothing. */
+  /** Adds a whole entry. Repeating the previous index has no effect. */
   entry(index: number): void {
     if (index === this.#entry) return
     this.#room()
@@ -127,7 +128,7 @@ export class ReferenceWriter {
     this.#entry = index
   }
 
-  /** The next records: `bytes[start, end)` of the batch with this base position, which is in the entry. */
+  /** Adds the records at `bytes[start, end)` of the batch in entry `index`. */
   piece(index: number, base: Position, bytes: Buffer, start: number, end: number): void {
     this.#room()
     this.#integer(index - this.#entry)
@@ -143,7 +144,6 @@ export class ReferenceWriter {
     this.#sum = crc32c(bytes, this.#sum, start, end)
   }
 
-  /** The value for this key. */
   finish(key: Buffer): Buffer {
     const value = Buffer.allocUnsafe(this.#at)
     copyBytes(value, 0, this.#bytes, 0, this.#at)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries what a stored log has applied into the key-value store: in order, one write at a time, each with the applied index (R8).
-// Nothing waits for it but `persist`: entries are durable in the Raft log, and readers have the tail.
+// Write-behind from a log's applied entries to the key-value store: in order, one write at a time, each atomic with the applied index.
+// Appends do not wait for it, because entries are durable in the Raft log and readers are served from the tail.
 
 import { must } from '#base/assert'
 import type { Clock, Timer } from '#base/port/clock'
@@ -14,31 +14,31 @@ import type { ChunkWriter } from './chunk-builder.ts'
 import { encodeState, encodeTopic, type LogKeys, type StoredState } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
 
-/** This many bytes do not wait for company. */
+/** A backlog of this size is written without lingering. */
 const FLUSH_BYTES = 256 * 1024
-/** Bounds one write, and so the time for which building it holds up the loop. */
+/** Bounds one write, and with it the time that encoding blocks the event loop. */
 const WRITE_BYTES_MAX = 256 * 1024
-/** What a packed batch counts for in a write: it stays in the Raft log, and only its place is stored. */
+/** The most that a packed batch counts towards a write. It stays in the Raft log, so only a reference is stored. */
 const PACKED_BYTES_MAX = 2048
-/** The last positions of topics are stored again after this many runs: what is left for a start to work out is bounded by it. */
+/** The topics' last positions are saved after this many runs, which bounds the chunks that a restart must scan. */
 const TOPIC_SAVE_RUNS = 2048
 
-/** What one entry changes. */
+/** The changes that one entry makes to the store. */
 export interface AppliedEntry extends WrittenEntry {
-  /** End of the log after it. */
+  /** The end of the log after this entry. */
   readonly end: Position
-  /** Topics of the batch, in its order. */
+  /** Parallel to `batch.topics`. */
   readonly topics: readonly Topic[]
   readonly operations: readonly KvOperation[]
   /** How many more operations the tables may add when the entry is written. */
   readonly deferredOperations?: number
-  /** Its records are not kept here. */
+  /** This replica is partial and does not store the batch's records. */
   readonly isPassing?: boolean
-  /** No chunk has records of before it and of after it. */
+  /** Forces a chunk boundary at this entry. */
   readonly endsChunk?: boolean
 }
 
-/** What is stored besides the entries themselves, as of the moment of a write. */
+/** The log's current state, which every write samples. */
 export interface WriterSource {
   readonly start: Position
   readonly retainedUpTo: Position
@@ -50,11 +50,11 @@ export interface WriterSource {
   onStored(end: Position): void
 }
 
-/** Of what is applied, and not in the store yet. */
+/** Limits on the entries that are applied but not yet written. */
 export interface BacklogBounds {
-  /** Above it, applying waits too. */
+  /** Backpressure: applying pauses above this size. */
   readonly bytesMax: number
-  /** How long applied batches wait for company. */
+  /** How long a write is delayed to collect more batches. */
   readonly lingerMs: number
 }
 
@@ -79,10 +79,8 @@ export class StateWriter {
   #timer: Timer | undefined
   #syncWaiters: SyncWaiter[] = []
   #roomWaiters: (() => void)[] = []
-  /** Applied, written or not. */
   #appliedIndex = 0
   #appliedEnd: Position = 0
-  /** Everything up to it is written. */
   #writtenIndex = 0
   #storedBytes = 0
   #topicsSavedUpTo: Position = 0
@@ -118,12 +116,12 @@ export class StateWriter {
     return this.#queue.length === 0 && !this.#writing ? this.#appliedIndex : this.#writtenIndex
   }
 
-  /** Bytes of all records, those waiting excluded. */
+  /** The size of all written records, excluding the backlog. */
   get storedBytes(): number {
     return this.#storedBytes
   }
 
-  /** Goes on from what was stored. */
+  /** Resumes from the stored state. */
   begin(state: StoredState): void {
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
     this.#appliedEnd = state.end
@@ -146,7 +144,7 @@ export class StateWriter {
     else this.#appliedIndex = index
   }
 
-  /** Writes operations that belong to no entry, after everything applied so far. `freedBytes` of runs are among what they delete. */
+  /** Queues maintenance operations behind everything applied so far. `freedBytes` is the net size of the runs that they delete. */
   add(operations: readonly KvOperation[], freedBytes: number): void {
     this.#storedBytes = Math.max(0, this.#storedBytes - freedBytes)
     this.enqueue({ index: this.#appliedIndex, end: this.#appliedEnd, batch: undefined, topics: [], operations, writer: undefined })
@@ -160,7 +158,7 @@ export class StateWriter {
     })
   }
 
-  /** Undefined while the backlog is within its bound; else resolves when it is again. */
+  /** Undefined while the backlog is within its limit; otherwise a promise that resolves when it is again. */
   room(): Promise<void> | undefined {
     if (this.#backlogBytes <= this.#backlog.bytesMax) return undefined
     return new Promise((resolve) => this.#roomWaiters.push(resolve))
@@ -177,7 +175,7 @@ export class StateWriter {
     this.#timer = undefined
     if (this.#writing) return
     this.#writing = true
-    // Not at once: the entry at hand is acknowledged first.
+    // Deferred, so that the current entry is acknowledged first.
     queueMicrotask(() => this.#drain().catch((error: Error) => this.#crash(error)))
   }
 
@@ -238,7 +236,7 @@ export class StateWriter {
     return operations
   }
 
-  /** Other replicas have their records, and this one is asked which topics there are. */
+  /** A partial replica stores no records, but must still be able to list the topics. */
   #saveNames(topics: readonly Topic[], operations: KvOperation[]): void {
     this.#runsSinceTopicSave += topics.length
     for (const topic of topics) {
@@ -281,6 +279,6 @@ export class StateWriter {
   }
 }
 
-/** Operations without a batch count too: they are a backlog as well. */
+/** Each operation counts as 64 bytes, so that control records and maintenance also cause backpressure. */
 const sizeOf = (entry: AppliedEntry): number =>
   (entry.batch?.bytes.length ?? 0) + 64 * (entry.operations.length + (entry.deferredOperations ?? 0))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the state, the topics and the chunks of one log from the key-value store, and its runs, each checked before it is believed (L26).
+// Reads and validates a log's state, topics, table rows, chunks and runs from the key-value store.
 
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
@@ -28,17 +28,17 @@ export interface StoredTopic {
   last: Position
 }
 
-/** The records of a topic in the chunk of a base. */
+/** Identifies a run by its topic and the base position of its chunk. */
 export interface RunPlace {
   readonly topicId: number
   readonly base: Position
 }
 
-/** Everything but the records. */
+/** What a log loads at startup, besides its tables. */
 export interface StoredLogState {
   readonly state: StoredState
   readonly topics: readonly StoredTopic[]
-  /** About when its last record was appended, and not later; 0 for an empty log. */
+  /** A lower bound on the last append time; 0 for an empty log. */
   readonly lastAppendTimeMs: number
 }
 
@@ -48,7 +48,7 @@ export class StoredLog {
   readonly #kv: Kv
   readonly #hasExtents: boolean
 
-  /** `hasExtents`: its records are in the Raft log, and the chunks say where. */
+  /** `hasExtents` is true for a segment log, whose chunks point into the Raft log. */
   constructor(log: LogId, kv: Kv, hasExtents: boolean) {
     this.log = log
     this.#hasExtents = hasExtents
@@ -69,7 +69,7 @@ export class StoredLog {
     const topics = new Map<number, StoredTopic>()
     for await (const { key, value } of this.#pairs(this.keys.topics)) {
       const { id, last } = decodeTopic(value)
-      // A last position is written as it is in memory, which may be ahead of the records in the store: those are applied again.
+      // A saved last position can be ahead of the stored records, which are then replayed.
       topics.set(id, { id, name: topicNameOf(key), last: Math.min(last, state.end - 1) })
     }
     const from = await this.chunkBaseAt(state.topicsSavedUpTo)
@@ -92,7 +92,7 @@ export class StoredLog {
     return rows
   }
 
-  /** Positions in [from, to) of records of a topic whose key may be this one, ascending, at most `limit`. Some may be gone, or have another key of the same hash. */
+  /** Up to `limit` ascending candidate positions for a record key in [from, to). May include removed records and hash collisions. */
   async positionsOfKey(topicId: number, recordKey: Buffer, from: Position, to: Position, limit: number): Promise<readonly Position[]> {
     if (from >= to) return []
     const hash = crc32c(recordKey)
@@ -100,7 +100,7 @@ export class StoredLog {
     return (await this.#kv.scan({ ...range, limit })).map(({ key }) => recordKeyPositionOf(key))
   }
 
-  /** Of the next `limit` entries for keys of records after `after`, those of records before `start`, and the last one looked at; undefined at the end. */
+  /** Scans `limit` entries of the record key index after `after`. `old` are those before `start`; `last` is undefined at the end. */
   async recordKeysBefore(
     start: Position,
     after: Buffer | undefined,
@@ -142,14 +142,14 @@ export class StoredLog {
     return pairs.map((pair) => decodeChunk(pair.key, pair.value, this.#hasExtents))
   }
 
-  /** The first entry of the Raft log that holds a record at or after `position`; undefined when none does. Only of a log of type segment. */
+  /** The first Raft entry that holds a record at or after `position`, if any. Segment logs only. */
   async firstEntryFrom(position: Position): Promise<number | undefined> {
     return (await this.firstWholeChunk(position))?.extent?.first
   }
 
-  /** The first chunk from `position` on that has its records in the Raft log; undefined when none has. Only of a log of type segment. */
+  /** The first chunk from `position` on whose records are in the Raft log, if any. Segment logs only. */
   async firstWholeChunk(position: Position): Promise<Chunk | undefined> {
-    // Mostly it is the first one.
+    // Usually the very first chunk qualifies.
     for (let from = position, limit = 1; ; limit = PAGE_COUNT) {
       const chunks = await this.chunks(from, Number.MAX_SAFE_INTEGER, limit)
       const whole = chunks.find(({ extent }) => extent !== undefined && extent.count > 0)
@@ -165,21 +165,21 @@ export class StoredLog {
     return pairs.map((pair) => RecordBatch.parse(pair.value))
   }
 
-  /** Where the records of a topic are, for chunks whose base is in [from, to), at most `limit`. Only of a log of type segment. */
+  /** Up to `limit` references of a topic, in chunks whose base is in [from, to). Segment logs only. */
   async references(topicId: number, from: Position, to: Position, limit: number): Promise<Reference[]> {
     if (from >= to) return []
     const pairs = await this.#kv.scan({ ...this.keys.runs(topicId, from, to), limit })
     return pairs.map(({ key, value }) => decodeReference(key, value))
   }
 
-  /** The references of several chunks, in order; undefined in place of one that is not there any more. Only of a log of type segment. */
+  /** The references at these locations; undefined for a removed one. Segment logs only. */
   async referencesAt(places: readonly RunPlace[]): Promise<(Reference | undefined)[]> {
     const keys = places.map(({ topicId, base }) => this.keys.run(topicId, base))
     const values = await this.#kv.getMany(keys)
     return values.map((value, at) => (value === undefined ? undefined : decodeReference(keys[at] as Buffer, value)))
   }
 
-  /** The runs of several chunks, in order; undefined in place of one that is not there any more. */
+  /** The runs at these locations; undefined for a removed one. */
   async runsAt(places: readonly RunPlace[]): Promise<(RecordBatch | undefined)[]> {
     const values = await this.#kv.getMany(places.map(({ topicId, base }) => this.keys.run(topicId, base)))
     return values.map((value) => (value === undefined ? undefined : RecordBatch.parse(value)))

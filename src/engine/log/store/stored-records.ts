@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the records of a stored log are got, once its chunks have said that they are there. One implementation for each storage type: logs of type rocksdb
-// keep them beside the chunks, those of type segment in the Raft log (entry-records.ts).
+// Fetches the records that a log's chunks list. A rocksdb log keeps them in the store (`RunRecords`), a segment log in the Raft log
+// (entry-records.ts).
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { TopicRuns } from '../read/topic-runs.ts'
@@ -8,11 +8,11 @@ import type { Topic } from '../topic/topic.ts'
 import { type Chunk, damaged } from './key-layout.ts'
 import type { StoredLog } from './stored-log.ts'
 
-/** Batches that begin at one position: to be merged. They may hold more than was asked for. */
+/** Batches with a common base position, for the caller to merge. They may hold more records than were requested. */
 export type RecordSet = readonly RecordBatch[]
 
 export interface TopicReader {
-  /** The next set in the order of the log; empty at the end. `bytesLeft` is how much the reader still takes. */
+  /** The next set in log order; empty at the end. `bytesLeft` sizes the read-ahead. */
   next(bytesLeft: number): Promise<RecordSet>
 }
 
@@ -20,8 +20,8 @@ export interface StoredRecords {
   /** Records of these topics in chunks whose base is in [from, to). */
   ofTopics(topics: readonly Topic[], from: Position, to: Position): TopicReader
   /**
-   * At least the records of these topics in the chunks, in order; no set spans two chunks. Rejects with dataDamaged when records are missing that
-   * the start of the log, as it is afterwards, does not excuse.
+   * At least the records of these topics in the chunks, in order; no set spans two chunks. Rejects with dataDamaged when records are
+   * missing that retention has not removed.
    */
   ofChunks(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<readonly RecordSet[]>
 }

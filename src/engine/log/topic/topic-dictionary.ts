@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics of a stored log: name to id, and the last position of each, which tells a reader whether there is anything for it (D6).
-// Topics are also kept in the order of their last positions: the recent ones are found, and the old ones dropped, without looking at the rest.
+// The topics of a stored log, with their ids and last positions. The last position lets a reader skip topics without new records.
+// Topics are also linked in order of last position, so recent ones are found and expired ones dropped without a full scan.
 import type { Position } from '#contract/client/engine-client'
 import type { FilterSet } from '../read/filter-set.ts'
 import { NEVER_SAVED, Topic } from './topic.ts'
 import { TopicTrie } from './topic-trie.ts'
 
-/** Recently active topics that are compared one by one before the trie is asked. */
+/** The number of recently active topics that are scanned before falling back to the trie. */
 const RECENT_MAX = 1024
-/** Places in the trie that one search may look at. */
+/** The maximum number of trie nodes that one search visits. */
 const VISITS_MAX = 8192
 
 export class TopicDictionary {
@@ -18,7 +18,7 @@ export class TopicDictionary {
   #newest: Topic | undefined
   #oldest: Topic | undefined
   #nextId = 0
-  /** Touched last as an old one, if it is still where it was put. */
+  /** The insertion hint for `touchOld`: the topic that it placed last, unless that has moved since. */
   #lastOld: Topic | undefined
 
   get size(): number {
@@ -49,7 +49,7 @@ export class TopicDictionary {
     for (const topic of ascending) this.#link(topic)
   }
 
-  /** Notes that a topic has records up to `last`, which is not before the last position of any topic; creates it at first use. */
+  /** Sets a topic's last position, creating the topic on first use. `last` must not precede any topic's last position. */
   touch(name: string, last: Position): Topic {
     let topic = this.#byName.get(name)
     if (topic === undefined) {
@@ -62,7 +62,7 @@ export class TopicDictionary {
     return topic
   }
 
-  /** The same for a record that is older than those that were touched: it has only now come here. */
+  /** Like `touch`, for a backfilled record that may precede other topics' last positions. */
   touchOld(name: string, last: Position): Topic {
     const known = this.#byName.get(name)
     if (known !== undefined && known.last >= last) return known
@@ -70,7 +70,7 @@ export class TopicDictionary {
     if (known === undefined) this.#insert(topic)
     else this.#unlink(topic)
     topic.last = last
-    // Old records come in their order, so the place is next to that of the one before.
+    // Backfilled records arrive in order, so the search continues from the previous insertion.
     let older = this.#lastOld !== undefined && this.#lastOld !== topic && this.#lastOld.last <= last ? this.#lastOld : undefined
     for (
       let next = older?.newer ?? (older === undefined ? this.#oldest : undefined);
@@ -91,8 +91,8 @@ export class TopicDictionary {
   }
 
   /**
-   * Topics that match and may have records at or after `from`. Undefined when there are more than `countMax`, or too many to look for:
-   * then it is cheaper to go through the log.
+   * The matching topics that may have records at or after `from`. Undefined when there are more than `countMax` or the search is too
+   * expensive; scanning the log is then cheaper.
    */
   select(filters: FilterSet, from: Position, countMax: number): Topic[] | undefined {
     const found = new Set<Topic>()
@@ -110,7 +110,7 @@ export class TopicDictionary {
     return bounded(found, countMax)
   }
 
-  /** May be gone through in several turns. */
+  /** The iterator stays valid while topics are added and removed. */
   all(): Iterable<Topic> {
     return this.#byId.values()
   }
@@ -130,7 +130,7 @@ export class TopicDictionary {
     return removed
   }
 
-  /** The name gets another id when it comes again. */
+  /** A topic that is created again gets a new id. */
   remove(topic: Topic): void {
     this.#unlink(topic)
     this.#byName.delete(topic.name)
@@ -142,7 +142,7 @@ export class TopicDictionary {
     if (topic !== undefined && topic.last >= from) found.add(topic)
   }
 
-  /** Adds the matching topics among the recently active ones. False when those before `from` were not reached: then there may be more. */
+  /** Adds the matching topics among the recently active ones. Returns false when the scan hit its limit and may be incomplete. */
   #collectRecent(found: Set<Topic>, filters: FilterSet, from: Position): boolean {
     let left = RECENT_MAX
     for (let topic = this.#newest; topic !== undefined && topic.last >= from; topic = topic.older) {
@@ -166,7 +166,7 @@ export class TopicDictionary {
     this.#newest = topic
   }
 
-  /** `older`: undefined for the first place. */
+  /** Without `older`, the topic becomes the oldest. */
   #linkAfter(topic: Topic, older: Topic | undefined): void {
     const newer = older === undefined ? this.#oldest : older.newer
     topic.older = older

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much of a chunk is of one topic: what retention counts, and what it says it has removed.
+// The records and bytes that a topic has in a chunk, for retention accounting.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Chunk } from '../store/key-layout.ts'
@@ -10,10 +10,10 @@ export interface TopicShare {
   readonly bytes: number
 }
 
-/** In place of what can't be read: it may go all the same, and at least one record goes with it. */
+/** Stands in for an unreadable run, which can still be removed and holds at least one record. */
 const UNKNOWN: TopicShare = { records: 1, bytes: 0 }
 
-/** Of each of these topics, which the chunk lists, what is in the chunk. */
+/** The usage of each topic, in order. The chunk must list all of them. */
 export async function sharesOf(log: StoredLog, chunk: Chunk, topicIds: readonly number[]): Promise<readonly TopicShare[]> {
   try {
     return (await read(log, chunk, topicIds)).map((share) => share ?? UNKNOWN)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Counts what a log has of one topic, when somebody asks: nothing is counted on the way of messages.
+// Computes the size of a topic on demand, so that the append path needs no per-topic counters.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { TopicSize } from '#contract/client/directory/topic-directory'
@@ -7,11 +7,11 @@ import { RecordCursor } from '#contract/record/record-batch'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from './topic.ts'
 
-/** Looked at in one step, and in all. A reference is small, while a run holds the records themselves. */
+/** Scan limits per step and in total. A reference is small, whereas a run holds the records themselves. */
 const REFERENCES = { step: 1000, all: 200_000 } as const
 const RUNS = { step: 32, all: 1000 } as const
 
-/** Of a log that is stored. */
+/** The result is a lower bound (`isMore`) when the scan reaches its limit or hits corruption. */
 export async function sizeOfTopic(machine: StripeMachine, { log }: StripeStore, topic: Topic): Promise<TopicSize> {
   const { step, all } = machine.entries === undefined ? RUNS : REFERENCES
   const to = machine.tail.storedEnd
@@ -41,7 +41,7 @@ export async function sizeOfTopic(machine: StripeMachine, { log }: StripeStore, 
   return { ...size, isMore: true }
 }
 
-/** What the store does not have yet. */
+/** Counts the topic's records that are only in the tail. */
 function unstoredSize({ tail }: StripeMachine, name: string): { messages: number; bytes: number } {
   const size = { messages: 0, bytes: 0 }
   const cursor = new RecordCursor()

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics by level, to find those that match a filter without looking at the others. A topic without topics below it has no node of its own.
+// A trie of topic names by level, for finding the topics that match a filter. To save memory, a leaf is the topic itself.
 import type { Topic } from './topic.ts'
 
-/** Levels of names are joined by it. */
 const SEPARATOR = '/'
 
 class Branch {
@@ -11,7 +10,7 @@ class Branch {
   topic: Topic | undefined
 }
 
-/** Topics found, and how much looking is left. */
+/** The state of one search. */
 interface Search {
   readonly root: Branch
   readonly levels: readonly string[]
@@ -37,7 +36,7 @@ export class TopicTrie {
     removeBelow(this.#root, topic, topic.name.split(SEPARATOR), 0)
   }
 
-  /** Topics that match a filter with wildcards; undefined when `visitsMax` places do not suffice to find all of them. */
+  /** The topics that match a wildcard filter; undefined when that takes more than `visitsMax` node visits. */
   match(filter: string, visitsMax: number): Topic[] | undefined {
     const search: Search = { root: this.#root, levels: filter.split(SEPARATOR), found: [], visitsLeft: visitsMax }
     visit(search, this.#root, 0)
@@ -68,7 +67,7 @@ function removeBelow(branch: Branch, topic: Topic, levels: readonly string[], at
   }
 }
 
-/** `at` is the level of the filter that the children of `place` are compared with. */
+/** `at` is the filter level that the children of `node` are compared with. */
 function visit(search: Search, place: Branch | Topic, at: number): void {
   if (--search.visitsLeft < 0) return
   const level = search.levels[at]

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log keeps in memory for one topic. Millions of them: every field counts.
+// The in-memory state of one topic. There can be millions, so every field counts.
 import type { Position } from '#contract/client/engine-client'
 
-/** `last` of a topic that the store does not have yet. */
+/** The `savedLast` of a topic that is not in the store yet. */
 export const NEVER_SAVED = -1
 
 /** One topic. Mutable, owned by its dictionary. */
 export class Topic {
   readonly id: number
   readonly name: string
-  /** No record of the topic lies after it. It may be the end of the batch, or chunk, of the topic's last record rather than the record itself. */
+  /** An upper bound on the position of the topic's last record, accurate to its batch or chunk. */
   last: Position
-  /** `last` as the store has it. */
+  /** The stored value of `last`. */
   savedLast: Position
   newer: Topic | undefined
   older: Topic | undefined
