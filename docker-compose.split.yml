@@ -2,7 +2,7 @@
 #
 #   docker compose -f docker-compose.split.yml up --build -d --scale engine=4 --scale broker=3
 #
-# Drain an engine before you scale down (docs/containers.md). The data survives `down`; `down --volumes` deletes it.
+# Drain an engine before you scale down (docs/start/containers.md). The data survives `down`; `down --volumes` deletes it.
 name: robustmq-split
 
 x-node: &node

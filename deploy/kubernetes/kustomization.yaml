@@ -1,4 +1,4 @@
-# Three nodes of RobustMQ that form a cluster. Takes Kubernetes 1.28 or later. docs/containers.md says what to do before: kubectl apply -k deploy/kubernetes
+# Three nodes of RobustMQ that form a cluster. Takes Kubernetes 1.28 or later. docs/start/containers.md says what to do before: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: name this file under rule_files in the configuration of Prometheus. docs/monitoring.md says what to do about each alarm.
+# Alert rules for Prometheus: name this file under rule_files in the configuration of Prometheus. docs/operate/monitoring.md says what to do about each alarm.
 groups:
   - name: robustmq
     rules:
@@ -87,4 +87,4 @@ groups:
           severity: warning
         annotations:
           summary: "clients at {{ $labels.instance }} meet the limit {{ $labels.limit }} again and again"
-          description: "docs/limits.md has the key of each limit."
+          description: "docs/reference/limits.md has the key of each limit."

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RobustMQ beside the other MQTT brokers that are installed here, under the loads that people have. Prints a table with ratios and goals; docs/measuring.md explains its rows.
+// RobustMQ beside the other MQTT brokers that are installed here, under the loads that people have. Prints a table with ratios and goals; docs/reference/benchmarks.md explains its rows.
 //
 //   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--goals FILE] [--check] [--list] [PART-OF-A-ROW ...]]
 //

@@ -6,7 +6,7 @@
 // The table says what was lost or repeated, and for how many seconds a partition took no message ("producer") or gave none to the group after a kill, a
 // join and a leave. On one node the pauses include the time in which it is down. A group gets nothing while its producer waits.
 // --tuned gives @platformatic/kafka the settings that
-// docs/kafka-cluster.md advises. It ends with 1 when messages are lost, doubled or out of order, or a client does not go on.
+// docs/protocols/kafka-cluster.md advises. It ends with 1 when messages are lost, doubled or out of order, or a client does not go on.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'

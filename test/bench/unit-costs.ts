@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one session, one connection and one PING cost a node: memory, disk and processor time. docs/sizing.md reckons with these figures.
+// What one session, one connection and one PING cost a node: memory, disk and processor time. docs/cluster/sizing.md reckons with these figures.
 //
 //   node dist/test/bench/unit-costs.js [SESSIONS = 60000] [CONNECTIONS = 15000]
 import { execFileSync } from 'node:child_process'

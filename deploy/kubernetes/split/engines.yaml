@@ -1,4 +1,4 @@
-# Engines store the messages. A new pod joins by itself; drain and remove an engine before you scale down (docs/containers.md).
+# Engines store the messages. A new pod joins by itself; drain and remove an engine before you scale down (docs/start/containers.md).
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -13,7 +13,7 @@ const REPORT_MS = 60_000
 
 const CONFLICT_REMEDY =
   'A node has probably voted with a stale, truncated or foreign disk, and acknowledged messages may be lost. This node keeps its data. ' +
-  'Copy the data directories, then choose the history to keep and replace the other nodes: docs/cluster-data-loss.md has the steps'
+  'Copy the data directories, then choose the history to keep and replace the other nodes: docs/operate/recovery.md has the steps'
 
 const EXPLANATIONS: Readonly<Record<Rejection, string>> = {
   malformed: 'sent a malformed Raft message. Check its version and its log',

@@ -5,7 +5,7 @@ export interface Target {
   readonly brokers: string[]
   /** Also the name of the group. */
   readonly topic: string
-  /** Which clients have the settings that docs/kafka-cluster.md advises, instead of the library's own. */
+  /** Which clients have the settings that docs/protocols/kafka-cluster.md advises, instead of the library's own. */
   readonly tuned: { readonly producers: boolean; readonly consumers: boolean }
 }
 

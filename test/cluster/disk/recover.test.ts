@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rebuilding a cluster from a sole survivor, as docs/recovery.md describes it.
+// Rebuilding a cluster from a sole survivor, as docs/operate/recovery.md describes it.
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// docs/cluster-data-loss.md: a disk is rolled back while the only node that could tell is down. That node then stays up and reports the conflict.
+// docs/operate/recovery.md: a disk is rolled back while the only node that could tell is down. That node then stays up and reports the conflict.
 import assert from 'node:assert/strict'
 import { appendFileSync, cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// docker-compose.split.yml without Docker, through the procedures of docs/containers.md.
+// docker-compose.split.yml without Docker, through the procedures of docs/start/containers.md.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'

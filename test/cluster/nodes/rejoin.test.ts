@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node that lost its data comes back under its id with an unchanged configuration, as docs/cluster-nodes.md describes.
+// A node that lost its data comes back under its id with an unchanged configuration, as docs/cluster/membership.md describes.
 import assert from 'node:assert/strict'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'

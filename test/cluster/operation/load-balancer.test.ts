@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Real clients behind HAProxy, configured as docs/load-balancers.md says, and the mistakes that an operator can make there.
+// Real clients behind HAProxy, configured as docs/cluster/load-balancers.md says, and the mistakes that an operator can make there.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,7 +21,7 @@ import { linesOf, runKcat } from '../kafka/kcat.ts'
 import { EXECUTABLE, freePortsFrom, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const ROOT = new URL('../../../../', import.meta.url)
-const MANUAL = readFileSync(new URL('docs/load-balancers.md', ROOT), 'utf8')
+const MANUAL = readFileSync(new URL('docs/cluster/load-balancers.md', ROOT), 'utf8')
 const NODE = '127.0.0.1'
 const BALANCER = '127.0.0.5'
 const PASSWORD = 'the-password'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Administration with --config on any node, and the password reset of docs/recovery.md.
+// Administration with --config on any node, and the password reset of docs/operate/recovery.md.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

@@ -44,7 +44,7 @@ export function explainStorage(value: unknown): string | undefined {
   const type = ARCHIVE_TYPES.find((known) => known === written) ?? new Map(Object.entries(TYPE_ALIASES)).get(written)
   if (type === undefined) return undefined
   const way = `write an [[archive]] table with a name and type = "${type}", and archive = "NAME" in the [[topic]] tables of the topics`
-  return `"segment", "rocksdb" or "memory": messages are stored on the nodes first, and move on to an archive. For that, ${way} (docs/archive-types.md)`
+  return `"segment", "rocksdb" or "memory": messages are stored on the nodes first, and move on to an archive. For that, ${way} (docs/data/archive-types.md)`
 }
 
 /** Of the keys that a table leaves out. Sizes in bytes, durations in milliseconds. */
@@ -65,7 +65,7 @@ const credential = (example: string, meaning: string, { isPublicUrl = false } = 
   )
 
 export const ARCHIVES = tables(
-  'Archives: places outside of the cluster that keep the older messages of the topics that name them. All nodes with the role engine need the same tables. Each type takes some of the keys: docs/archive-types.md.',
+  'Archives: places outside of the cluster that keep the older messages of the topics that name them. All nodes with the role engine need the same tables. Each type takes some of the keys: docs/data/archive-types.md.',
   {
     name: text({
       example: 'cold',

@@ -51,7 +51,7 @@ describe('the manual', () => {
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`)
   // Fields of answers, which the page of the admin API names, look like keys.
-  for (const page of ['README.md', ...pages].filter((name) => !name.startsWith('docs/admin'))) {
+  for (const page of ['README.md', ...pages].filter((name) => !/\/(admin|http-api)\.md$/.test(name))) {
     it(`${page} names only keys that exist`, () => {
       const lists = [...settings.keys()]
       const unknown = keysIn(read(page)).filter(
@@ -62,15 +62,15 @@ describe('the manual', () => {
   }
 
   it('has examples of authentication that a node takes as they are', () => {
-    const page = read('docs/authentication.md')
+    const page = read('docs/operate/authentication.md')
     const examples = [...page.matchAll(/```toml\n(.*?)```/gs)].map(([, text = '']) => text)
     assert.equal(examples.length, 6)
     for (const text of examples) assert.equal(loadConfig({ file: { name: 'example', text, table: parse(text) } }).kind, 'loaded', text)
   })
 
   it('has the defaults of all limits', () => {
-    const rows = ['docs/limits.md', 'docs/kafka-limits.md']
-      .flatMap((page) => read(page).split('\n'))
+    const rows = read('docs/reference/limits.md')
+      .split('\n')
       .map((line) => line.split('|').map((cell) => cell.trim()))
       .flatMap(([, , keys = '', value = '']) => keysIn(keys).map((key) => ({ key, value })))
     assert.ok(rows.length > 30)

@@ -12,10 +12,7 @@ const places = {
 }
 
 it('the examples for targets are accepted, and show what becomes of a message', async () => {
-  const page = ['targets', 'web-sinks']
-    .map((name) => readFileSync(`docs/connector-${name}.md`, 'utf8'))
-    .join('')
-    .replaceAll('\\\n', '')
+  const page = readFileSync('docs/data/sinks.md', 'utf8').replaceAll('\\\n', '')
   const examples = [...page.matchAll(/^robustmq ctl connectors set (\w+) (.*)$/gm)].map(
     ([, name = '', words = '']): [string, ConnectorTable] => [
       name,

@@ -64,7 +64,7 @@ export const DISK_STORIES: readonly BrokerStory[] = [
       await stage.act(() => healthy.start())
       await stage.runFor(ELECTIONS_MS)
       const isReported = stage.cluster.nodes().some(({ program }) => program?.host.divergence !== undefined)
-      // A shorter history with the same terms can pass for a prefix of the second (docs/cluster-data-loss.md). It must not crash its node either.
+      // A shorter history with the same terms can pass for a prefix of the second (docs/operate/recovery.md). It must not crash its node either.
       if (isFirstLonger && !isReported) throw new StoryFailure(`no node reports the conflict\n  ${stage.cluster.describe()}`)
       // The operator keeps the second history, and restarts its nodes in case they were quarantined.
       await stage.act(() => {
