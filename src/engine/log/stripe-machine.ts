@@ -259,7 +259,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   async snapshot(to: NodeId): Promise<StateSnapshot> {
     const { log } = must(this.stored, 'a replica that leads has all records')
     await this.persist()
-    return await takeLogSnapshot(this.#kv, log, this.#tableSet, this.#contentFor(to), () => this.#appliedIndex)
+    return await takeLogSnapshot(this.#kv, log, this.#tableSet, this.#contentFor(to))
   }
 
   #contentFor(node: NodeId): SnapshotContent {

@@ -37,14 +37,8 @@ interface Base {
   readonly movedBytes: number
 }
 
-/** The log must have been persisted. `applied` returns the replica's applied index. */
-export async function takeLogSnapshot(
-  kv: Kv,
-  log: StoredLog,
-  tables: TableSet,
-  content: SnapshotContent,
-  applied: () => number,
-): Promise<StateSnapshot> {
+/** The log must have been persisted. */
+export async function takeLogSnapshot(kv: Kv, log: StoredLog, tables: TableSet, content: SnapshotContent): Promise<StateSnapshot> {
   const base = content === 'segment' ? await baseOf(log) : undefined
   const isBare = content === 'tables' || content === 'names'
   const hasRecords = !isBare && base?.movedBytes !== 0
@@ -52,15 +46,20 @@ export async function takeLogSnapshot(
   const { gte, lt } = keysOfLog(log.log)
   const main = kv.iterate({ gte: keys.state, lt })
   const tableRanges = [...tables.snapshotRanges(content), ...(content === 'names' ? [keys.topics] : [])]
-  // The record key index sorts before the state and may be newer. Its entries beyond the end are rewritten with their records.
   const others = (hasRecords ? [{ gte, lt: keys.state }] : tableRanges).map((range) => kv.iterate(range))
-  const tablesIndex = applied()
+  const recheck = kv.iterate({ gte: keys.state, lt })
   const close = async (): Promise<void> => {
-    for (const iterator of [main, ...others]) await iterator.close()
+    for (const iterator of [main, ...others, recheck]) await iterator.close()
   }
   try {
-    const [record] = await main.next(1)
-    const found = decodeState(must(record, 'a log is stored before it is sent').value)
+    const found = await readState(main)
+    // The receiver skips commands up to `tablesIndex`, so the tables must be exactly at that entry. Each iterator has its own view
+    // of the store: start over in the rare case that a write landed while they were being opened.
+    if ((await readState(recheck)).appliedIndex !== found.appliedIndex) {
+      await close()
+      return takeLogSnapshot(kv, log, tables, content)
+    }
+    const tablesIndex = Math.max(found.appliedIndex, found.tablesIndex ?? 0)
     const state = { ...(base === undefined ? found : asOf(found, base)), ...(!hasRecords && { storedBytes: 0 }), tablesIndex }
     const isSent = ({ key }: KvPair): boolean => {
       if (key.equals(keys.compaction)) return false
@@ -91,6 +90,11 @@ export function validateLogSnapshot(log: StoredLog, tables: TableSet, snapshot: 
       else tables.validateRow(pair)
     },
   })
+}
+
+async function readState(iterator: KvIterator): Promise<StoredState> {
+  const [record] = await iterator.next(1)
+  return decodeState(must(record, 'a log is stored before it is sent').value)
 }
 
 const pairsOf = ({ log, keys }: StoredLog): StoredPairs => ({

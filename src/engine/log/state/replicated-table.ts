@@ -59,7 +59,7 @@ export interface CommandContext {
   readonly index: number
   /** The end of the log at this entry. */
   readonly end: Position
-  /** The sender of the installed snapshot had already applied this entry. */
+  /** The tables came from a snapshot that already reflects this entry. */
   readonly isReplay: boolean
   readonly operations: KvOperation[]
   /** How many more operations `write` may add for this entry. They count towards the write backlog. */

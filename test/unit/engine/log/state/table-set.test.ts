@@ -17,10 +17,12 @@ import {
   encodeControl,
   encodePositionCommand,
 } from '../../../../../src/engine/log/state/control-record.ts'
+import { encodeHold } from '../../../../../src/engine/log/state/holding-table.ts'
 import type { CommandContext, ReplicatedTable } from '../../../../../src/engine/log/state/replicated-table.ts'
 import { restorePolicyOf, TABLE_TYPES } from '../../../../../src/engine/log/state/table-set.ts'
 import { decodeUint64, keysOfKind, PREFIX_BYTES } from '../../../../../src/engine/log/store/key-layout.ts'
 import type { StripeMachine } from '../../../../../src/engine/log/stripe-machine.ts'
+import { settled } from '../../manual-group.ts'
 import { ModelKv } from '../../model-kv.ts'
 import { packedBatch } from '../../packed-samples.ts'
 import { loneStripe } from '../lone-stripe.ts'
@@ -139,4 +141,37 @@ test('a table cannot take a key kind or a command kind that is in use', () => {
 test('a key has the restore policy of its table', () => {
   const keys = [...['b', 'o', 'q', 'r'].map((kind) => keysOfKind(7, kind).gte), Buffer.from('m0000o')]
   assert.deepEqual(keys.map(restorePolicyOf), ['always', 'never', 'withRecords', undefined, undefined])
+})
+
+const MAKE_PARTIAL = [4, 5].map(
+  (node, at): Entry => ({ index: at + 1, term: 1, kind: 'normal', data: encodeHold({ node, holding: 'newest', since: 0 }) }),
+)
+
+test('a command that is applied while a snapshot waits for the disk still reaches the receiver', async () => {
+  const kv = new ModelKv()
+  const [leader, follower] = [await open('rocksdb', kv), await open('rocksdb')]
+  await leader.apply(MAKE_PARTIAL.slice(0, 1))
+  kv.hold()
+  const pending = leader.snapshot(2)
+  await settled()
+  await leader.apply(MAKE_PARTIAL.slice(1))
+  kv.letGo()
+  const snapshot = await pending
+  await follower.install(snapshot)
+  await snapshot.close()
+  await follower.apply(MAKE_PARTIAL.slice(snapshot.index))
+  assert.deepEqual(follower.tables.holdings.all(), leader.tables.holdings.all())
+})
+
+test('a snapshot starts over when its state is older than its tables', async ({ mock }) => {
+  const kv = new ModelKv()
+  const leader = await open('rocksdb', kv)
+  await leader.apply(MAKE_PARTIAL.slice(0, 1))
+  await leader.persist()
+  const earlier = kv.fork()
+  await leader.apply(MAKE_PARTIAL.slice(1))
+  mock.method(kv, 'iterate', (range: KvRange) => earlier.iterate(range), { times: 1 })
+  const snapshot = await leader.snapshot(BROKER_NODES_FROM)
+  await snapshot.close()
+  assert.equal(snapshot.index, 2)
 })
