@@ -17,5 +17,12 @@ export function rememberLog(name: string, read: () => string): void {
 
 /** The last lines of the most recently started nodes. */
 export function nodeLogs(): string {
-  return nodes.map(({ name, read }) => `--- log of ${name}\n${read().trimEnd().split('\n').slice(-LINES_PER_NODE).join('\n')}\n`).join('')
+  return nodes.map(({ name, read }) => `--- log of ${name}\n${excerptOf(read())}\n`).join('')
+}
+
+/** The last lines, after the last warnings before them: a cluster's shutdown alone fills the tail. */
+function excerptOf(log: string): string {
+  const lines = log.trimEnd().split('\n')
+  const warnings = lines.slice(0, -LINES_PER_NODE).filter((line) => / (warn|error) /.test(line))
+  return [...warnings.slice(-LINES_PER_NODE), ...lines.slice(-LINES_PER_NODE)].join('\n')
 }
