@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives committed entries to a state machine: in order, one call at a time, in pages of bounded size, from memory or from the log store.
+// Applies committed entries to a state machine: in order, one call at a time, in bounded pages read from memory or from the log store.
 import { assert } from '#base/assert'
 import { errorOf, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -10,15 +10,15 @@ import { CONFLICTING_ENTRY, type StateMachine } from './state-machine.ts'
 
 export interface ApplierOptions {
   readonly id: GroupId
-  /** Most bytes of one call of the state machine. */
+  /** Maximum bytes per `apply` call. */
   readonly bytesMax: number
-  /** What is to be applied next: the same until `applied` is told of it. */
+  /** The next page to apply. Returns the same page until `applied` reports it. */
   readonly next: () => CommittedPage | undefined
   readonly appliedIndex: () => LogIndex
   readonly applied: (entries: readonly Entry[], replies: readonly unknown[]) => void
-  /** The state machine has refused an entry. `next` must give nothing from now on. */
+  /** The state machine rejected an entry. `next` must return nothing from now on. */
   readonly conflicted: () => void
-  /** Called when a call of the state machine that took longer than its turn has been followed by all that could be. */
+  /** Called after an asynchronous apply, once the pages that became available meanwhile have been started. */
   readonly settled: () => void
   readonly crash: (reason: Error) => void
 }
@@ -27,7 +27,7 @@ export class Applier {
   readonly #machine: StateMachine
   readonly #store: ReadLog
   readonly #options: ApplierOptions
-  /** Nothing is applied after a failure. 'suspended' while a snapshot takes the place of the state. */
+  /** 'suspended' while a snapshot replaces the state; 'halted' after a failure. */
   #state: 'idle' | 'applying' | 'suspended' | 'halted' = 'idle'
 
   constructor(machine: StateMachine, store: ReadLog, options: ApplierOptions) {
@@ -48,7 +48,7 @@ export class Applier {
     return this.#state === 'halted'
   }
 
-  /** Applies all that it can in this turn. */
+  /** Applies pages until none is left or one turns out to be asynchronous. */
   run(): void {
     while (this.#state === 'idle') {
       const page = this.#options.next()
@@ -132,7 +132,7 @@ export class Applier {
     this.#options.applied(entries, replies)
   }
 
-  /** A state machine that throws has met something no replica was prepared for: to go on would be to diverge (R53). */
+  /** A state machine exception is fatal: skipping the entry would let replicas diverge. */
   #applyError(error: unknown): Error {
     const { id } = this.#options
     const applied = this.#options.appliedIndex()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a host is given, and what holds where it is told nothing.
+// Options of the Raft host, and their defaults.
 import type { Alarms } from '#base/alarms'
 import { REFUSING_BYTES } from '#base/pace/write-budget'
 import type { Ports } from '#base/port/ports'
@@ -13,46 +13,49 @@ export interface RaftHostPorts extends Pick<Ports, 'clock' | 'metrics' | 'logger
   readonly memory?: Pick<Ports['memory'], 'noteBulk'>
 }
 
-/** 'durable': acknowledged only after an fsync. 'retained': the same, and kept until its state machines give it up. 'ephemeral': lost when the process ends. */
+/**
+ * 'durable': acknowledged after an fsync. 'retained': also kept until the state machine releases the entries. 'ephemeral': in memory
+ * only.
+ */
 export type StoreKind = 'durable' | 'retained' | 'ephemeral'
 
 export interface RaftHostStores {
   readonly durable: LogStore
-  /** Needed only by a node that has groups of the kind, and so is `ephemeral`. */
+  /** `retained` and `ephemeral` are needed only if the node has groups of that kind. */
   readonly retained?: LogStore
   readonly ephemeral?: LogStore
 }
 
 export interface RaftHostLimits extends RaftLimits {
-  /** Entries of one write of the log, over all groups; one group more may go over it. */
+  /** Entry bytes per log write, across all groups. The last group added may exceed it. */
   readonly writeBytesMax: number
-  /** Proposals of a group that wait until others are finished, before any is refused. */
+  /** Bytes of proposals that may queue per group before any is refused. */
   readonly waitingBytesMax: number
-  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
+  /** While a write of at least this size is synced, the next write's entries are written ahead. */
   readonly aheadBytesMin: number
-  /** Entries of one call of a state machine. */
+  /** Entry bytes per `apply` call. */
   readonly applyBytesMax: number
   /** Size of the durable log above which it is reclaimed. */
   readonly walBytesMax: number
-  /** The same for the log in memory. */
+  /** Size of the in-memory log above which it is reclaimed. */
   readonly memoryLogBytesMax: number
 }
 
 export interface RaftHostOptions extends Partial<RaftHostLimits> {
   readonly nodeId: NodeId
-  /** Time between two ticks of the groups: the leader of each is heard that often. */
+  /** The tick interval, which is also the shortest heartbeat interval. */
   readonly tickMs?: number
   readonly timing?: RaftTiming
-  /** Groups from this one on may be taken up by `addGroup`: that nobody has created them before the start means nothing. */
+  /** Groups from this id on may be started later by `addGroup`, so their logs are not orphans at start-up. */
   readonly lateGroupsFrom?: GroupId
-  /** Bounds what leaders on other nodes may put on the disk. */
+  /** Limits the disk space that remote leaders may use. */
   readonly room?: FollowerRoom
   /**
    * For a node that rejoins with an empty disk: the commit index of each group after its removal. These groups begin empty instead of being bootstrapped, and the
    * node neither campaigns nor votes in them before it has reached that index.
    */
   readonly rejoinIndexes?: ReadonlyMap<GroupId, LogIndex>
-  /** Told when the history of a peer conflicts with that of this node. */
+  /** Receives an alarm when a peer's history conflicts with this node's. */
   readonly alarms?: Pick<Alarms, 'tell'>
 }
 
@@ -60,9 +63,9 @@ export interface CreateGroupOptions {
   readonly id: GroupId
   readonly machine: StateMachine
   readonly store: StoreKind
-  /** Those that a new group begins with, when there are to be others than this node; it need not be one of them. */
+  /** The initial voters of a new replicated group. This node need not be among them. */
   readonly voters?: readonly NodeId[]
-  /** They have a replica and no vote. */
+  /** The initial learners. */
   readonly learners?: readonly NodeId[]
   /** False for a group without which the node can serve: neither the start nor the readiness of the node waits for its leader. */
   readonly isAwaited?: boolean

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// All groups of a node. Durable groups share one log store and one write pipeline, ephemeral ones another, so that what needs
-// no disk never waits for it. Groups with voters on other nodes meet them through one hub.
+// Hosts all Raft groups of a node. Durable groups share a log store and a write pipeline; ephemeral groups have their own, so they
+// never wait for the disk. Replicated groups reach their peers through one `PeerHub`.
 import { assert, must } from '#base/assert'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
@@ -38,12 +38,12 @@ import type { StateMachine } from './state-machine.ts'
 import { copyAtOnce, type NodeCopy } from './writing/held-logs.ts'
 import { registerLogGauges } from './writing/log-gauges.ts'
 
-/** How often a node that waits for others says so. */
+/** Interval between warnings while the node waits for a quorum. */
 const WAITING_TICKS = 50
-/** A leader that stops has so many ticks to hand over, and to finish what was asked of it. */
+/** How long a stopping leader may take to transfer leadership, and then to finish pending requests. */
 const FAREWELL_TICKS = 20
 
-/** Metrics of all groups with a store of their own have this label. */
+/** The metric label of all dedicated stores. */
 const OWN_LANE = 'own'
 
 export class RaftHost implements Component {
@@ -51,7 +51,7 @@ export class RaftHost implements Component {
   readonly #ports: RaftHostPorts
   readonly #nodeId: NodeId
   readonly #limits: RaftHostLimits
-  /** Those of the constructor, then those of groups with a store of their own. */
+  /** The shared lanes, followed by the dedicated ones. */
   readonly #lanes: readonly Lane[]
   readonly homes: GroupHomes
   readonly #late: LateGroups
@@ -59,10 +59,10 @@ export class RaftHost implements Component {
   readonly #rejoinIndexes: ReadonlyMap<GroupId, LogIndex>
   readonly #refused: Counter
   readonly #rejections: RejectionReport
-  /** Of the groups that have others than this node. */
+  /** Only replicated groups are listed. */
   readonly #initialMembers = new Map<GroupId, GroupMembers & { readonly onlyAtFirstStart: boolean }>()
   readonly #unawaited = new Set<GroupId>()
-  /** Undefined on a node that has no others. */
+  /** Undefined on a standalone node. */
   readonly #hub: PeerHub | undefined
   readonly #tickMs: number
   readonly #timing: RaftTiming
@@ -70,7 +70,7 @@ export class RaftHost implements Component {
   #phase: 'new' | 'starting' | 'running' | 'stopped' | 'crashed' = 'new'
   #ticks: Timer | undefined
 
-  /** `transport` is how other nodes are reached, when there are any. */
+  /** A standalone node has no `transport`. */
   constructor(ports: RaftHostPorts, stores: RaftHostStores, options: RaftHostOptions, transport?: PeerTransport) {
     this.#ports = { ...ports, logger: ports.logger.scope('raft') }
     this.#nodeId = options.nodeId
@@ -109,7 +109,7 @@ export class RaftHost implements Component {
     registerLogGauges(ports.metrics, () => this.#lanes)
   }
 
-  /** Only before `start`. The group can be used as soon as the host has started; a group that the log store does not know begins empty. */
+  /** Registers a group before `start`. It is usable once the host has started; if the log store lacks it, it starts empty. */
   createGroup({ id, machine, store, voters, learners = [], isAwaited = true, onlyAtFirstStart = false }: CreateGroupOptions): RaftGroup {
     assert(this.#phase === 'new', 'groups are created before the host starts')
     const lane = this.#laneOf(store)
@@ -125,30 +125,30 @@ export class RaftHost implements Component {
     return group
   }
 
-  /** Only while the host runs. Creates a group, or takes up what the log store has of it. */
+  /** Creates or restores a group while the host runs. */
   addGroup(options: AddGroupOptions): AddedGroup {
     return this.#late.add(options)
   }
 
   /**
-   * Only while the host runs. Ends a group, if it runs, and drops what the log has of it; resolves when that is durable. A store of its own is closed, and its files are the
-   * caller's to remove. To be called when it is certain that nobody needs the group any more (R50).
+   * Stops a group and durably drops its log. A dedicated store is closed, and the caller removes its files. Call it only while the
+   * host runs, and only once the group's deletion is certain.
    */
   removeGroup(id: GroupId): Promise<void> {
     return this.#late.remove(id)
   }
 
-  /** Groups that the log stores have and nobody runs. */
+  /** Groups that have a stored log but are not running. */
   unclaimedGroups(): readonly GroupId[] {
     return this.#lanes.flatMap(({ unclaimed }) => [...unclaimed.keys()])
   }
 
-  /** Those that were added while the host ran, and that other nodes have too. */
+  /** The replicated groups that were added at run time. */
   lateGroups(): readonly RaftGroup[] {
     return this.#late.shared
   }
 
-  /** How every group of this node stands, by id. */
+  /** The status of every group, ordered by id. */
   groups(): readonly GroupStatus[] {
     return this.#groups()
       .map((group) => group.status())
@@ -185,9 +185,8 @@ export class RaftHost implements Component {
   }
 
   /**
-   * Resolves when every group that is awaited can serve: it leads, or has caught up with a leader on another node, for which it waits as long as it takes. Rejects
-   * with dataDamaged when the log and the state of a group do not fit together; nothing has been written to that log then. Rejects with stopping
-   * when it was interrupted.
+   * Resolves when every required group leads or has caught up with its leader; there is no timeout. Rejects with dataDamaged, before
+   * writing, if a group's log and state are inconsistent, and with stopping after `interrupt`.
    */
   async start(): Promise<void> {
     assert(this.#phase === 'new', 'a host is started once')
@@ -212,22 +211,22 @@ export class RaftHost implements Component {
     return this.#phase === 'starting' && this.#tickCount > 0
   }
 
-  /** Drops what the state machines of the retained log have given up. */
+  /** Reclaims the retained log's entries that their state machines have released. */
   async reclaimRetained(): Promise<void> {
     await this.#lanes.find(({ name }) => name === 'retained')?.reclaimer.reclaim()
   }
 
-  /** Drops what no group needs of the write-ahead log, however little it is. */
+  /** Reclaims all unneeded write-ahead log, regardless of its size. */
   async reclaimDurable(): Promise<void> {
     await this.#lanes.find(({ name }) => name === 'durable')?.reclaimer.reclaim()
   }
 
-  /** The same of a group with a store of its own. */
+  /** Reclaims the log of a group with a dedicated store. */
   async reclaimOwn(id: GroupId): Promise<void> {
     await this.#late.reclaim(id)
   }
 
-  /** Nodes that have a replica of a group, as far as it is known here. */
+  /** The members of a group according to the local configuration. */
   replicasOf(id: GroupId): readonly NodeId[] {
     const conf = this.#groups()
       .find((group) => group.id === id)
@@ -235,14 +234,14 @@ export class RaftHost implements Component {
     return conf === undefined ? [] : membersOf(conf)
   }
 
-  /** Data of an entry as it is stored here. Rejects with notFound, and as `LogStore.readOwn` does. */
+  /** The locally stored data of an entry. Rejects with notFound, or like `LogStore.readLocal`. */
   async entryData(id: GroupId, index: LogIndex): Promise<Buffer> {
     const store = this.#lanes.find(({ groups }) => groups.has(id))?.openStore
     if (store?.readOwn === undefined) throw new PlatformError(ERROR_CODES.notFound, `this node has no log files of raft group ${id}`)
     return await store.readOwn(id, index)
   }
 
-  /** Verifies the files of all logs, one after the other, at a pace (`LogStore.scrub`). */
+  /** Verifies the files of all logs in turn; see `LogStore.scrub`. */
   async scrub(pace: Pace): Promise<LogScrub> {
     const damaged: LogDamage[] = []
     const verified: LogScrub['verified'][number][] = []
@@ -259,7 +258,7 @@ export class RaftHost implements Component {
     return this.#lanes.some(({ groups }) => groups.get(id)?.leads === true)
   }
 
-  /** Resolves when all that was committed to the groups at the time of the call is applied here, and in the store. Rejects as their `readIndex` does. */
+  /** Resolves when everything committed before the call is applied and persisted here. Rejects like `readIndex`. */
   async catchUp(isWanted: (id: GroupId) => boolean = () => true): Promise<void> {
     const stored = this.#lanes.flatMap((lane) => (lane.openStore?.hold === undefined ? [] : [...lane.groups.values()]))
     const groups = stored.filter(({ id }) => isWanted(id))
@@ -267,7 +266,7 @@ export class RaftHost implements Component {
     await Promise.all(groups.map((group) => group.machine.persist()))
   }
 
-  /** Copies the logs on the disk, and opens a view of the state, as of one moment. Writes wait meanwhile, for some milliseconds. */
+  /** Takes a point-in-time copy of all log files together with a view of the state. Writes pause for a few milliseconds. */
   copy<View>(view: () => View): Promise<NodeCopy<View>> {
     return copyAtOnce(
       this.#ports.clock,
@@ -276,17 +275,17 @@ export class RaftHost implements Component {
     )
   }
 
-  /** Lets a `start` that waits for other nodes end, by a rejection. */
+  /** Makes a `start` that is waiting for a quorum reject. */
   interrupt(): void {
     for (const group of this.#groups()) group.refuse()
   }
 
-  /** Lets other voters lead what this node leads, as far as there are any: for a node that is going to stop, and still serves. */
+  /** Transfers all leaderships to other voters, ahead of a graceful shutdown. */
   async handOver(): Promise<void> {
     await Promise.all(this.#groups().map((group) => group.handOver(FAREWELL_TICKS)))
   }
 
-  /** Refuses new proposals, hands leadership over, finishes what was accepted, makes all state durable and closes the log stores. */
+  /** Refuses new proposals, transfers leadership, finishes accepted requests, persists all state and closes the log stores. */
   async stop(): Promise<void> {
     if (this.#phase === 'stopped' || this.#phase === 'crashed') return
     const started = this.#phase === 'running'
@@ -321,7 +320,7 @@ export class RaftHost implements Component {
     const { writeBytesMax, aheadBytesMin } = this.#limits
     const onWritten = (bytes: number): void => {
       if (this.#hub === undefined) return
-      // Entries that come from other nodes, or go there, pass through several buffers.
+      // Replicated entries pass through several buffers, which adds to garbage collection pressure.
       this.#ports.memory?.noteBulk?.(bytes)
       if (name !== 'ephemeral') this.#hub.pace.written(bytes)
     }
@@ -361,7 +360,7 @@ export class RaftHost implements Component {
     this.#ports.logger.log('info', 'restored groups', { store: name, groups: restored.length, begun: begun.length })
   }
 
-  /** Nothing of the node waits for the leader of a group that others share. */
+  /** The node's readiness does not depend on dynamic replicated groups. */
   #lateDriver(lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean): GroupDriver {
     if (!isShared) return this.#driver(lane, id, machine, undefined)
     this.#unawaited.add(id)
@@ -386,8 +385,8 @@ export class RaftHost implements Component {
   }
 
   /**
-   * One tick for each group, however late the timer fires, and after the messages that have arrived: a pause of this process must not look like
-   * one of its leaders (M7). Goes on while time matters to any group.
+   * Ticks every group once, however late the timer fired, and only after pending messages are handled: a local pause must not look
+   * like a leader failure. The timer runs while any group needs ticks.
    */
   #tick(): void {
     const groups = this.#groups()
@@ -399,14 +398,14 @@ export class RaftHost implements Component {
     this.#ticks = groups.some((group) => group.needsTicks) ? this.#ports.clock.after(this.#tickMs, again) : undefined
   }
 
-  /** A node that reaches no others forms no cluster of its own: it waits, and says so. */
+  /** A node that reaches no peers waits; it never forms a cluster of its own. */
   #tellWaiting(groups: readonly GroupDriver[]): void {
     const leaderless = groups.map((group) => group.status()).filter(({ leader }) => leader === NODE_NONE)
     const [first] = leaderless
     if (first === undefined) return
     const isMember = first.conf.voters.includes(this.#nodeId) || first.conf.learners.includes(this.#nodeId)
     const others = first.conf.voters.filter((node) => node !== this.#nodeId).join(' ')
-    if (isMember) this.#ports.logger.log('warn', 'waiting for a majority of the voters', { groups: leaderless.length, others })
+    if (isMember) this.#ports.logger.log('warn', 'waiting for a quorum of the voters', { groups: leaderless.length, others })
     else this.#ports.logger.log('warn', 'waiting to be made a member by the cluster', { node: this.#nodeId, groups: leaderless.length })
   }
 
@@ -425,7 +424,6 @@ export class RaftHost implements Component {
     })
   }
 
-  /** What dashboards show of a group on several nodes. */
   #measure(group: GroupDriver): void {
     const labels = { group: String(group.id) }
     const gauge = (name: string, help: string, read: () => number): void =>
@@ -447,7 +445,7 @@ export class RaftHost implements Component {
     return all
   }
 
-  /** After this nothing is written, applied or acknowledged, even if the process takes a moment to end (R48). */
+  /** From here on nothing is written, applied or acknowledged, even if the process takes a moment to exit. */
   #crash(reason: Error): void {
     if (this.#phase === 'crashed') return
     this.#phase = 'crashed'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What other layers may use of raft.
+// The public interface of the Raft layer.
 export type { ConfChange } from './core/conf-change.ts'
 export type { ConfState, Entry, EntryKind, GroupId, HardState, LogIndex, LogStart, NodeId, Term } from './core/message.ts'
 export type { RaftTiming } from './core/raft-core.ts'

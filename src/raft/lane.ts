@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A log store with what works on it: the loop of its writes, its reclaimer, and the groups whose entries it holds.
+// A lane is one log store together with its write pipeline, its reclaimer and the groups whose entries it holds.
 import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
 import type { GroupDriver } from './group/driver.ts'
@@ -8,15 +8,15 @@ import { LogReclaimer } from './writing/log-reclaimer.ts'
 import { WritePipeline } from './writing/write-pipeline.ts'
 
 export interface LaneOptions {
-  /** Label of the metrics. */
+  /** The metric label. */
   readonly name: string
   /** Size of the log above which it is reclaimed. */
   readonly bytesMax: number
-  /** Entries of one write, over all groups; one group more may go over it. */
+  /** Entry bytes per write, across all groups. The last group added may exceed it. */
   readonly writeBytesMax: number
-  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
+  /** While a write of at least this size is synced, the next write's entries are written ahead. */
   readonly aheadBytesMin: number
-  /** Told the bytes of entries of each write. */
+  /** Called with the entry bytes of each write. */
   readonly onWritten?: ((bytes: number) => void) | undefined
   readonly crash: (reason: Error) => void
 }
@@ -31,9 +31,9 @@ export class Lane {
   readonly store: LogStore
   readonly pipeline: WritePipeline
   readonly reclaimer: LogReclaimer
-  /** Those that run. */
+  /** The running groups. */
   readonly groups = new Map<GroupId, GroupDriver>()
-  /** Found in the store, and run by nobody. */
+  /** Groups that have a stored log but are not running. */
   readonly unclaimed = new Map<GroupId, RecoveredGroup>()
   readonly #logger: Ports['logger']
   #isOpen = false
@@ -51,7 +51,7 @@ export class Lane {
     this.pipeline = new WritePipeline(store, ports.clock, ports.metrics, { name, writeBytesMax, aheadBytesMin, onWritten, crash })
   }
 
-  /** Reads the store; all that it has is unclaimed. */
+  /** Recovers the store. All its groups start out unclaimed. */
   async open(): Promise<void> {
     const groups = await this.store.open()
     const { tornTail } = this.store
@@ -60,7 +60,7 @@ export class Lane {
     this.#isOpen = true
   }
 
-  /** Does nothing when it was not opened, or is closed. */
+  /** Does nothing unless the store is open. */
   async close(): Promise<void> {
     if (!this.#isOpen) return
     this.#isOpen = false
@@ -76,19 +76,19 @@ export class Lane {
     return this.#isOpen ? this.store.usage?.() : undefined
   }
 
-  /** Verifies the files that are written no more. */
+  /** Verifies the closed segments. */
   async scrub(pace: Pace): Promise<LogScrub> {
     return (this.#isOpen ? await this.store.scrub?.(pace) : undefined) ?? { damaged: [], verified: [] }
   }
 
-  /** What the store has of a group that is about to run; undefined for a new one. */
+  /** Takes the recovered state of a group that is about to run. Undefined for a new group. */
   claim(id: GroupId): RecoveredGroup | undefined {
     const recovered = this.unclaimed.get(id)
     this.unclaimed.delete(id)
     return recovered
   }
 
-  /** Ends a group: what was accepted is finished, and nothing of it is under way in the store any more. */
+  /** Stops a group after its accepted requests and store operations have finished. */
   async end(group: GroupDriver, ticksMax: number): Promise<void> {
     group.refuse()
     this.groups.delete(group.id)

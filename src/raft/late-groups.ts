@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups that come and go while their host runs: in a log store that others use too, or in one of their own. They are of this node alone, or shared with other nodes.
+// Groups that are added and removed while the host runs. Each uses a shared or a dedicated log store, and is either local or
+// replicated.
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,30 +16,30 @@ import type { StateMachine } from './state-machine.ts'
 export interface AddGroupOptions {
   readonly id: GroupId
   readonly machine: StateMachine
-  /** A store that no other group uses is opened for the group, and closed with it. */
+  /** A `LogStore` is dedicated: it is opened and closed with the group. */
   readonly store: 'durable' | 'retained' | 'ephemeral' | LogStore
-  /** Of a group that other nodes have too. Absent for one of this node alone. */
+  /** Absent for a local group. */
   readonly members?: GroupMembers
 }
 
-/** What a new group begins with. It must be the same on all nodes, so it is something that was committed. */
+/** The initial configuration of a group. It must be identical on all nodes, so it comes from committed metadata. */
 export interface GroupMembers {
-  /** The first of them stands for election as soon as it has the group, so that nobody waits for a timeout. */
+  /** The first voter campaigns at once, which saves an election timeout. */
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
 }
 
-/** A group that comes up while the host runs. */
 export interface AddedGroup {
   readonly group: RaftGroup
   /**
-   * Resolves when the group can be used; one that other nodes have too need not have a leader yet. Rejects when the store could not be opened, or with dataDamaged when log and state do not fit together; then nothing has been
-   * written, and the group may be added again. Rejects with stopping when the host stops before.
+   * Resolves when the group is usable; a replicated one may have no leader yet. Rejects if the store cannot be opened, or with
+   * dataDamaged if log and state are inconsistent; nothing is written then, and the group may be added again. Rejects with stopping if
+   * the host stops first.
    */
   readonly serving: Promise<void>
 }
 
-/** What the host does for them. */
+/** The host's services for dynamic groups. */
 export interface LateGroupsHost {
   readonly node: NodeId
   readonly isRunning: () => boolean
@@ -47,35 +48,37 @@ export interface LateGroupsHost {
   /** A lane that only one group uses. */
   readonly createLane: (store: LogStore) => Lane
   readonly createDriver: (lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean) => GroupDriver
-  /** Finishes the installation of a snapshot that a crash has broken off. Resolves with what the lane has of the group then. */
+  /** Completes a snapshot installation that a crash interrupted, and returns the group's resulting log state. */
   readonly finishInstallation: (lane: Lane, recovered: RecoveredGroup, machine: StateMachine) => Promise<RecoveredGroup>
   /** The lane that has the log of the group: it may have moved from the one given. */
   readonly findLog: (group: GroupDriver, lane: Lane) => Promise<Lane>
-  /** The group meets its replicas on other nodes from now on, or no more. */
+  /** Connects the group to its peers; `detach` disconnects it. */
   readonly meet: (group: GroupDriver) => void
   readonly part: (id: GroupId) => void
   /** Restarts the tick timer, which a standalone node stops once all its groups lead. */
   readonly resumeTicks: () => void
 }
 
-/** An ending group has so many ticks; one that is alone needs none. */
+/** How long a stopping group waits for pending requests. */
 const FAREWELL_TICKS = 1
 
-/** With more shared groups than this, those at rest send fewer heartbeats; but so many come within an election timeout in any case (D-817). */
+/**
+ * Idle groups lengthen their heartbeat interval by one step per this many groups, but keep a minimum of heartbeats per election
+ * timeout (D-817).
+ */
 const GROUPS_OF_HEARTBEAT = 128
 const HEARTBEATS_OF_TIMEOUT_MIN = 2.5
-/** The votes of many groups wait for the disk behind each other, so their elections may take longer: one timeout more for so many groups (D-818). */
+/** Votes of many groups queue for the disk, so the election backoff limit grows by one timeout per this many groups (D-818). */
 const GROUPS_OF_BACKOFF = 16
 const BACKOFF_MAX = 32
 
 export class LateGroups {
-  /** Of the host: those of groups with a store of their own come and go here. */
+  /** The host's list, to which dedicated lanes are added. */
   readonly #lanes: Lane[]
   readonly #host: LateGroupsHost
   readonly #own = new Set<Lane>()
-  /** Groups that other nodes have too. */
   readonly #shared = new Set<GroupId>()
-  /** Groups that are being added or removed. None of these rejects. */
+  /** Additions and removals in progress. The promises never reject. */
   readonly #changes = new Map<GroupId, Promise<void>>()
 
   constructor(lanes: Lane[], host: LateGroupsHost) {
@@ -103,17 +106,16 @@ export class LateGroups {
     return removed
   }
 
-  /** Drops what the state machine of a group with a store of its own has given up. */
+  /** Reclaims the log of a group with a dedicated store. */
   async reclaim(id: GroupId): Promise<void> {
     for (const lane of this.#own) if (lane.groups.has(id)) await lane.reclaimer.reclaim()
   }
 
-  /** Those that other nodes have too. */
   get shared(): readonly GroupDriver[] {
     return this.#lanes.flatMap(({ groups }) => [...groups.values()].filter(({ id }) => this.#shared.has(id)))
   }
 
-  /** For the groups that other nodes have too, of which there may be thousands. */
+  /** The timing of replicated dynamic groups, of which there may be thousands. */
   timingOf(usual: RaftTiming): RaftTiming {
     const { heartbeatTicks, electionTicks } = usual
     const ticksMax = Math.max(heartbeatTicks, Math.floor(electionTicks / HEARTBEATS_OF_TIMEOUT_MIN))
@@ -124,12 +126,12 @@ export class LateGroups {
     }
   }
 
-  /** A group that is being added, or removed, has no leader for a moment: that keeps nobody from being served. */
+  /** A group that is being added or removed is briefly leaderless, which must not make the node unready. */
   isChanging(id: GroupId): boolean {
     return this.#changes.has(id)
   }
 
-  /** Resolves when none is being added or removed. */
+  /** Resolves when no group is being added or removed. */
   async settled(): Promise<void> {
     await Promise.all(this.#changes.values())
   }
@@ -144,7 +146,7 @@ export class LateGroups {
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
     const applied = await machine.open()
     checkFits(recovered, applied)
-    if (!this.#host.isRunning()) throw new PlatformError(ERROR_CODES.stopping, `group ${id} is not begun: this node is stopping`)
+    if (!this.#host.isRunning()) throw new PlatformError(ERROR_CODES.stopping, `group ${id} was not started: this node is stopping`)
     if (known === undefined) await lane.pipeline.writeOnce(bootstrapWrite(recovered))
     lane.claim(id)
     lane.groups.set(id, group)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys and values as the bytes of a snapshot, and back: for state machines that have their state in the key-value store.
+// The snapshot format of state machines that keep their state in the key-value store.
 //
 //   stream := pair* end                         cut anywhere into chunks
 //   pair   := key-bytes-u32 value-bytes-u32 key value
-//   end    := 0-u32 8-u32 pairs-u64             a stream without it is cut short, which is never taken for less data (R43)
+//   end    := 0-u32 8-u32 pairs-u64             required, so that truncation is detected
 
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
@@ -14,18 +14,18 @@ import type { InstalledSnapshot } from './state-machine.ts'
 const CHUNK_BYTES = 1 << 18
 const HEADER_BYTES = 8
 
-/** Of one write: bounds how long the loop is held. */
+/** Limits of one store write, which bound how long the event loop is blocked. */
 const BATCH_BYTES = 1 << 18
 const BATCH_PAIRS = 256
 
-/** What a state machine has in the store. */
+/** The key range of one state machine. */
 export interface StoredPairs {
   readonly range: KvRange
-  /** All its keys begin with the same bytes, of which the stream has none. */
+  /** Length of the common key prefix, which the stream omits. */
   readonly prefixBytes: number
-  /** Key of the value that makes the rest a state. */
+  /** Key of the record with the applied index. The state is valid only if it exists. */
   readonly record: Buffer
-  /** For errors. */
+  /** Names the state machine in error messages. */
   readonly what: string
 }
 
@@ -33,7 +33,7 @@ export interface StoredPairs {
 interface PairChecks {
   /** The applied index that the record states. */
   indexOf(record: Buffer): number
-  /** Is given every other pair, with its whole key. */
+  /** Called for every other pair, with its full key. */
   validate?(pair: KvPair): void
 }
 
@@ -59,8 +59,8 @@ export async function* validatePairs(
 }
 
 /**
- * Replaces all these pairs by those of a stream, and gives the record. It comes with the last write, which is synced: what a crash leaves in between is no
- * state, and is replaced again. Throws dataDamaged, after which the store holds no state.
+ * Replaces the range with the pairs of a stream, and returns the record. The record is written last and synced, so a crash leaves no
+ * valid partial state. After dataDamaged the store holds no state.
  */
 export async function installPairs(
   kv: Kv,
@@ -91,7 +91,7 @@ export async function installPairs(
   return found
 }
 
-/** The record goes first: what is left without it is no state. */
+/** Deletes the record first, which invalidates the rest. */
 async function clear(kv: Kv, { gte: from, lt }: KvRange, record: Buffer): Promise<void> {
   await kv.write([{ key: record, value: undefined }], { sync: false })
   for (let gte = from; ; ) {
@@ -106,7 +106,7 @@ async function clear(kv: Kv, { gte: from, lt }: KvRange, record: Buffer): Promis
   }
 }
 
-/** No key is empty. */
+/** Keys must not be empty. */
 export async function* encodePairs(pages: AsyncIterable<readonly KvPair[]>): AsyncGenerator<Buffer, void> {
   let parts: Buffer[] = []
   let bytes = 0
@@ -133,7 +133,7 @@ export async function* encodePairs(pages: AsyncIterable<readonly KvPair[]>): Asy
   for (let at = 0; at < whole.length; at += CHUNK_BYTES) yield whole.subarray(at, at + CHUNK_BYTES)
 }
 
-/** `what` the stream holds, for the error. Throws dataDamaged when it does not come to its end. */
+/** Throws dataDamaged if the stream is truncated. */
 async function* decodePairs(chunks: AsyncIterable<Buffer>, what: string): AsyncGenerator<KvPair, void> {
   const decoder = new PairDecoder(what)
   for await (const chunk of chunks) for (const pair of decoder.decode(chunk)) yield pair

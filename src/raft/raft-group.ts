@@ -10,17 +10,17 @@ export interface GroupStatus {
   readonly id: GroupId
   readonly role: Role
   readonly term: Term
-  /** NODE_NONE while nobody is known to lead. */
+  /** NODE_NONE while the leader is unknown. */
   readonly leader: NodeId
   readonly commit: LogIndex
   readonly applied: LogIndex
   readonly lastIndex: LogIndex
   readonly conf: ConfState
-  /** Told by the leader: members that have not answered lately, or lack what was committed a while ago. */
+  /** On a leader, the members that are unresponsive or well behind the commit index. */
   readonly absent: readonly NodeId[]
 }
 
-/** By a replica that is not restored. */
+/** The status of a replica that is not restored yet. */
 export const NOTHING_KNOWN: Omit<GroupStatus, 'id'> = Object.freeze({
   role: 'follower',
   term: TERM_NONE,
@@ -32,24 +32,24 @@ export const NOTHING_KNOWN: Omit<GroupStatus, 'id'> = Object.freeze({
   absent: Object.freeze([]),
 })
 
-/** A replicated group, for those who write to it and read from it. Any replica may be asked: it passes on what only the leader can do. */
+/** Any replica accepts proposals and reads; a follower forwards them to the leader. */
 export interface RaftGroup {
   readonly id: GroupId
   /** Whether this replica leads and has applied all entries of earlier terms. */
   readonly leads: boolean
-  /** NODE_NONE while nobody is known to lead. */
+  /** NODE_NONE while the leader is unknown. */
   readonly leader: NodeId
   readonly term: Term
   readonly applied: LogIndex
   /**
-   * Proposes a command, which must not change any more. The waiter is told once: at the earliest when the entry is durable and
-   * applied, or at once when the proposal is refused.
+   * Proposes a command, whose bytes must not change afterwards. The waiter is called exactly once, synchronously if the proposal is
+   * refused.
    */
   propose(data: Buffer, waiter: ProposalWaiter): void
   /** Resolves when everything committed at the time of the call is applied. Rejects with notLeader, proposalDropped, notReady or stopping. */
   readIndex(): Promise<void>
   status(): GroupStatus
-  /** Whether that replica takes entries as they come, and has those up to `index` on its disk. Only the leader knows; others say no. */
+  /** Whether a replica is being streamed entries and durably has those up to `index`. Always false on a non-leader. */
   follows(node: NodeId, index: LogIndex): boolean
   /** Whether this replica leads, or has heard from its leader within the election timeout. A learner keeps `leader` when that node falls silent. */
   readonly hearsLeader: boolean
@@ -62,6 +62,6 @@ export interface RaftGroup {
   bootstrap(voters: readonly NodeId[]): void
   /** Only on the leader. Resolves when the change is committed and in effect. Rejects with notLeader, conflict, invalid or outcomeUnknown. */
   changeMembers(change: ConfChange): Promise<void>
-  /** Only on the leader. Resolves when this replica leads no more. Rejects with notLeader, invalid or outcomeUnknown. */
+  /** Only on the leader. Resolves when this replica no longer leads. Rejects with notLeader, invalid or outcomeUnknown. */
   transferLeadership(to: NodeId): Promise<void>
 }

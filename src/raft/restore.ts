@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a group is when a node starts: as the log store has it, or new. A log and a state that do not fit together are damage.
+// The initial log state of new groups, and the consistency check between a recovered log and its state machine.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { BOOTSTRAP_TERM } from './core/bootstrap.ts'
@@ -19,18 +19,18 @@ import {
 import type { GroupWrite, LogStore, RecoveredGroup } from './log-store.ts'
 
 const REMEDY =
-  'Restore the data directory from a copy in which log and state are of the same moment, or remove it to begin anew and lose its content. ' +
-  'One of several nodes is replaced by a new one instead.'
+  'Restore the data directory from a copy that is consistent, or remove it to start empty and lose its content. ' +
+  'In a cluster, replace the node instead.'
 
-/** A group that no log knows, with this node as the only voter. */
+/** A new group with this node as its only voter. */
 export function newGroup(group: GroupId, node: NodeId): RecoveredGroup {
   const start = { ...START_NONE, conf: { ...CONF_NONE, voters: [node] } }
   return { group, hardState: HARD_STATE_NONE, start, lastIndex: start.index, confEntries: [] }
 }
 
 /**
- * A group that begins on several nodes: on each of its voters the same first entry names all members, so that whoever joins later learns
- * them from the log. A node that has no vote begins with nothing, and is quiet until it is told.
+ * A new replicated group. Every voter starts with the same first entry, which lists all members, so later joiners learn them from the
+ * log. A non-voter starts empty and waits for a leader.
  */
 export function newReplicatedGroup(
   group: GroupId,
@@ -48,7 +48,7 @@ export function newReplicatedGroup(
   return { group, hardState, start, lastIndex: first.index, confEntries: [first] }
 }
 
-/** What makes a new group known to its log store. */
+/** The write that creates a group in its log store. */
 export const bootstrapWrite = ({ group, hardState, start, confEntries }: RecoveredGroup): GroupWrite => ({
   group,
   entries: confEntries,
@@ -69,10 +69,7 @@ export function checkFits(recovered: RecoveredGroup, applied: LogIndex): void {
   if (applied < start.index) throw damaged(`the state is older than the beginning of the log: it covers entry ${applied}, ${log}`)
 }
 
-/**
- * Makes the log begin where a snapshot ends that was installed in its state. What the log holds above is kept if it is of the same history (R41).
- * Resolves with the group as the log has it then.
- */
+/** Moves the log start to an installed snapshot. Later entries are kept if the log matches at that index. Returns the resulting state. */
 export async function beginLogAt(
   start: LogStart,
   recovered: RecoveredGroup,

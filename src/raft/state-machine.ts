@@ -1,38 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a group replicates. Applying is a pure function of (state, entry): no clock, no randomness, no cache (R52).
+// The state that a group replicates. Applying must be a pure function of state and entry: no clock, randomness or cache.
 import type { Entry, LogIndex, NodeId, Term } from './core/message.ts'
 
 /** The reply to an entry that was written for another state than this one, as happens when two histories share an index and a term. */
 export const CONFLICTING_ENTRY = Symbol('conflicting entry')
 
 export interface StateMachine {
-  /** Entries from here on stay in the log, though the state covers them: the state refers to them. None when it is absent. Never goes back. */
+  /** The first entry that the state refers to, which compaction must keep even though it is applied. Never decreases. */
   readonly neededFrom?: LogIndex
-  /** Reads the stored state; resolves with the index it covers. Entries up to it are not applied again (R8). */
+  /** Loads the stored state and returns its applied index. Entries up to it are not applied again. */
   open(): Promise<LogIndex>
   /**
-   * Applies committed entries, in order and without a gap. Of an entry that is not of kind 'normal' only the index matters. The
-   * reply of each, aligned with `entries`, is what its proposer gets. A returned promise holds back the next call. State reaches the
-   * store in one write with the applied index (R8). An exception stops the process (R53). The replies may end early with
-   * CONFLICTING_ENTRY: that entry and those after it have changed nothing, and the replica is quarantined.
+   * Applies contiguous committed entries, and returns each one's reply for its proposer. Entries that are not 'normal' only advance
+   * the index. A returned promise delays the next call. State and applied index must be stored atomically. An exception stops the
+   * process. The replies may end early with CONFLICTING_ENTRY: that entry and later ones have changed nothing, and the replica is
+   * quarantined.
    */
   apply(entries: readonly Entry[]): readonly unknown[] | Promise<readonly unknown[]>
   /** Throws a PlatformError for a forwarded command that `apply` could not decode. The leader calls it before appending; it changes nothing. */
   validateProposal?(data: Buffer): void
   /** Makes all applied state durable with a synced write; resolves with the index it covers. */
   persist(): Promise<LogIndex>
-  /** A consistent copy of the state as of now, for the replica of a node that lacks it. Needed by groups of several voters, as is `install`. */
+  /** A consistent view of the current state for another node. Replicated groups need this and `install`. */
   snapshot?(to: NodeId): Promise<StateSnapshot>
-  /** Whether the replica of that node needs only what is new: it is sent the state rather than many old entries. Never true of a voter. */
+  /** Whether a node's replica needs only recent entries, and so gets a snapshot instead of many old ones. Never true for a voter. */
   skipsAhead?(node: NodeId): boolean
   /** Passes on the chunks of an arriving snapshot, and throws a PlatformError if `install` could not decode them. Changes nothing. */
   validateSnapshot?(snapshot: InstalledSnapshot): AsyncIterable<Buffer>
   /**
-   * Replaces the whole state by that of a snapshot. Resolves when it is durable. No other call is under way meanwhile. After a crash in
-   * the middle it is called again, before `open`, with the same snapshot: it must not depend on what it finds (R41).
+   * Durably replaces the whole state; no other call runs concurrently. After a crash it is called again with the same snapshot, before
+   * `open`, so it must not depend on existing state.
    */
   install?(snapshot: InstalledSnapshot): Promise<void>
-  /** A value that is equal on all replicas which have applied the same entries up to `index`; undefined when it is no longer known (R51). */
+  /** A hash that is equal on all replicas that applied the same entries up to `index`. Undefined if it is no longer remembered. */
   stateHash?(index: LogIndex): number | undefined
   /** This replica leads from now on: every entry of earlier terms has been applied. */
   onLeader?(term: Term): void
@@ -40,13 +40,13 @@ export interface StateMachine {
 }
 
 export interface StateSnapshot {
-  /** Everything up to here is in it, and nothing above. */
+  /** The applied index of the state. */
   readonly index: LogIndex
-  /** Of the chunks. A program installs every version that it knows, and refuses others with dataVersion (R55). */
+  /** The format of the chunks. Unknown versions are refused with dataVersion. */
   readonly formatVersion: number
   /** At most a few hundred KiB each. Read once. */
   readonly chunks: AsyncIterable<Buffer>
-  /** Gives back what holds the view, read to its end or not. */
+  /** Releases the view, whether or not it was read to the end. */
   close(): Promise<void>
 }
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a replica answers: at once if everything is durable that the answer could depend on, else after it is (R3).
+// Responses of a replica. A response is sent only once all state that it could depend on is durable.
 import type { AppendResponse, LogIndex, Message, NodeId, Term } from './message.ts'
 
-/** Sends an answer when all that came before it is durable. */
+/** Sends a response as soon as all earlier writes are durable. */
 export type Answer = (message: Message) => void
 
-/** `from` has everything of the leader's log up to `index`. */
+/** Reports that the log of `from` matches the leader's up to `index`. */
 export const acknowledgement = (from: NodeId, to: NodeId, term: Term, index: LogIndex, sequence: number): AppendResponse => ({
   kind: 'appendResponse',
   from,

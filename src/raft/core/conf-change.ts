@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a change of the membership is, its bytes in the log, and what it makes of a configuration (R32).
+// Membership changes: their encoding in the log and their effect on a configuration.
 
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { type ConfState, NODE_NONE, type NodeId } from './message.ts'
 
-/** 'addLearner' of a voter takes its vote away; 'remove' is of either. */
+/** 'addLearner' demotes a voter. 'remove' applies to voters and learners. */
 export interface ConfOperation {
   readonly kind: 'addVoter' | 'addLearner' | 'remove'
   readonly node: NodeId
 }
 
-/** One operation on voters takes effect at once, several by joint consensus. The empty change ends a joint configuration. */
+/** A change of one voter takes effect directly; several go through joint consensus. The empty change leaves a joint configuration. */
 export type ConfChange = readonly ConfOperation[]
 
-/** Ends a joint configuration. */
 export const LEAVE_JOINT: ConfChange = []
 
 const KINDS = ['addVoter', 'addLearner', 'remove'] as const
@@ -46,12 +45,12 @@ export function decodeConfChange(bytes: Buffer): ConfChange | undefined {
 
 export const isJoint = (conf: ConfState): boolean => conf.outgoing.length > 0
 
-/** Everybody, once, ascending. */
+/** All voters and learners, without duplicates, in ascending order. */
 export const membersOf = (conf: ConfState): readonly NodeId[] => ascending(new Set([...conf.voters, ...conf.learners, ...conf.outgoing]))
 
 export const hasVote = (conf: ConfState, node: NodeId): boolean => conf.voters.includes(node) || conf.outgoing.includes(node)
 
-/** The configuration after a change; undefined when it cannot be made, or changes nothing. */
+/** The configuration after a change. Undefined if the change is invalid or has no effect. */
 export function changedConf(conf: ConfState, change: ConfChange): ConfState | undefined {
   if (change.length === 0) return isJoint(conf) ? leftJoint(conf) : undefined
   if (isJoint(conf)) return undefined
@@ -67,7 +66,7 @@ export function changedConf(conf: ConfState, change: ConfChange): ConfState | un
     if (kind === 'addLearner') learners.add(node)
   }
   const isFirst = conf.voters.length === 0
-  // Somebody must remain who knows what was committed.
+  // At least one old voter must remain, to carry the committed entries over.
   if (voters.size === 0 || (!isFirst && conf.voters.every((voter) => !voters.has(voter)))) return undefined
   return isFirst || countChanged(conf.voters, voters) <= 1 ? simplyChanged(conf, voters, learners) : joint(conf, voters, learners)
 }
@@ -77,7 +76,7 @@ function simplyChanged(conf: ConfState, voters: ReadonlySet<NodeId>, learners: R
   return isSame(changed.voters, conf.voters) && isSame(changed.learners, conf.learners) ? undefined : changed
 }
 
-/** Old and new voters decide together. A voter that is to be a learner stays a voter of the old half until that ends. */
+/** Enters joint consensus. A demoted voter stays in the outgoing set until the joint configuration ends. */
 function joint(conf: ConfState, voters: ReadonlySet<NodeId>, learners: ReadonlySet<NodeId>): ConfState {
   return {
     voters: ascending(voters),

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The newest part of a log, in memory: entries without a gap, taken away at both ends.
+// The in-memory suffix of a log: contiguous entries that can be removed at either end.
 import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import type { Entry, LogIndex } from './message.ts'
 
 export class EntryWindow {
   readonly #entries = new Ring<Entry>()
-  /** Index of the oldest entry, held or yet to come. */
+  /** Index of the oldest entry, or of the next one if the window is empty. */
   #first: LogIndex
 
   constructor(first: LogIndex) {
@@ -40,12 +40,12 @@ export class EntryWindow {
     return entry
   }
 
-  /** Entries [from, to), which are held. */
+  /** Entries [from, to), which must be in the window. */
   slice(from: LogIndex, to: LogIndex): readonly Entry[] {
     return this.#entries.slice(from - this.#first, to - this.#first)
   }
 
-  /** Forgets everything; the next entry is `first`. */
+  /** Empties the window. The next entry has index `first`. */
   reset(first: LogIndex): void {
     this.#entries.clear()
     this.#first = first

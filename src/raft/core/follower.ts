@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a replica does with the entries, commit indexes and snapshots of the leader of its term (R19-R25, R41).
+// Follower behaviour: handles the appends, heartbeats and snapshots of the current leader.
 import { type Answer, acknowledgement } from './answer.ts'
 import type { RaftLog } from './log.ts'
 import type { Membership } from './membership.ts'
@@ -32,7 +32,7 @@ export class Follower {
 
   onAppendRequest({ from, term, previousIndex, previousTerm, entries, commit, sequence }: AppendRequest): void {
     const { log, answer } = this.#options
-    // Everything up to the commit index is the same in every log: no need to look, and nothing there that could be replaced.
+    // Committed entries are identical in every log, so there is nothing to compare or replace.
     if (previousIndex < log.commit) {
       answer(this.#accepted(from, term, log.commit, sequence))
       return
@@ -47,20 +47,23 @@ export class Follower {
     answer(this.#accepted(from, term, verified, sequence))
   }
 
-  /** Whether the sender claims that this replica acknowledged a committed entry which it does not hold (R25). */
+  /** Whether the leader claims that this replica acknowledged a committed entry which it does not have. */
   lacksCommit({ commit, commitTerm }: HeartbeatRequest): boolean {
     return commit > this.#options.log.commit && !this.#holds(commit, commitTerm)
   }
 
-  /** Only for a heartbeat of which `lacksCommit` is false. */
+  /** Requires that `lacksCommit` is false for the heartbeat. */
   onHeartbeatRequest({ from, term, commit, readRound }: HeartbeatRequest): void {
     const { node, log, outbox } = this.#options
     log.commitTo(commit)
-    // Says only that this replica knows of no later leader, which needs nothing durable.
+    // The response only says that no later leader is known, so it need not wait for a write.
     outbox.send({ kind: 'heartbeatResponse', from: node, to: from, term, readRound })
   }
 
-  /** Its members may be of a time before this replica was one: the snapshot of a state that refers to its log is as old as that log, and the rest follows as entries. */
+  /**
+   * The snapshot's configuration may predate this replica's membership: a state that refers to its log yields a snapshot as old as
+   * that log, and the rest follows as entries.
+   */
   onSnapshotOffer({ from, term, start }: SnapshotOffer): void {
     const { log, membership, answer } = this.#options
     if (this.wouldInstall(start.index, start.term)) {
@@ -70,13 +73,13 @@ export class Follower {
     answer(this.#accepted(from, term, log.commit, 0))
   }
 
-  /** Whether a snapshot has anything that this log does not have. */
+  /** Whether a snapshot contains entries that this log lacks. */
   wouldInstall(index: LogIndex, term: Term): boolean {
     const { log } = this.#options
     return index > log.commit && log.term(index) !== term
   }
 
-  /** `term` may be TERM_NONE when it is not known to who asks. */
+  /** `term` is TERM_NONE if the leader has compacted that entry. */
   #holds(index: LogIndex, term: Term): boolean {
     const own = this.#options.log.term(index)
     return own !== undefined && (own === term || term === TERM_NONE)
@@ -94,7 +97,7 @@ export class Follower {
     return acknowledgement(this.#options.node, to, term, index, sequence)
   }
 
-  /** Tells up to where the logs may be equal: entries here that are later than the leader's at that place cannot be (R24). */
+  /** The hint is the last index at which the logs can still match: local entries with a term above `previousTerm` cannot. */
   #refused(to: NodeId, term: Term, index: LogIndex, previousTerm: Term, sequence: number): AppendResponse {
     const { log, node } = this.#options
     const hintIndex = log.lastOfTerm(Math.min(index, log.lastIndex), previousTerm)

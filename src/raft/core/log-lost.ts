@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The loss of log that was acknowledged: how a replica that has led notices it in others, and what ends the one that it has happened to (R25, R46).
+// Loss of acknowledged entries: how a former leader detects it in its peers, and the error that stops the affected replica.
 import { INDEX_NONE, type LogIndex, type NodeId, type Term } from './message.ts'
 
-/** This replica does not hold what it had acknowledged. Whoever drives it must end it: a vote or an acknowledgement of its could lose what is committed. */
+/** This replica lacks entries that it acknowledged. The driver must stop it, because its vote could lose committed entries. */
 export class LogLost extends Error {
   override readonly name = 'LogLost'
-  /** Up to here. */
+  /** The last index that the replica acknowledged. */
   readonly acknowledged: LogIndex
-  /** Where the log ends. */
+  /** The last index that it actually has. */
   readonly found: LogIndex
 
   constructor(acknowledged: LogIndex, found: LogIndex) {
@@ -19,18 +19,18 @@ export class LogLost extends Error {
 
 interface Mark {
   readonly index: LogIndex
-  /** In which it was acknowledged. */
+  /** The term of the acknowledgement. */
   readonly term: Term
 }
 
 /**
- * What each of the others has acknowledged to this replica in the terms that it led, as far as it was committed: that much nobody who still has a disk
- * ever has less of. Remembered until the process ends, or the other is no member any more.
+ * The highest committed index that each peer acknowledged while this replica led. A peer with an intact disk never has less. Kept
+ * until the process exits or the peer is removed.
  */
 export class AcknowledgedMarks {
   readonly #marks = new Map<NodeId, Mark>()
 
-  /** A leadership has ended, in which `node` had acknowledged what was committed up to `index`. */
+  /** Records a peer's mark when a leadership ends. */
   remember(node: NodeId, index: LogIndex, term: Term): void {
     if (index > this.indexOf(node)) this.#marks.set(node, { index, term })
   }
@@ -44,7 +44,10 @@ export class AcknowledgedMarks {
     return this.#marks.get(node)?.index ?? INDEX_NONE
   }
 
-  /** Whether `node` has lost log, when it said in `term` that its log ends at `lastIndex`. What it said in an earlier term may be older than its acknowledgement. */
+  /**
+   * Whether a log ending at `lastIndex`, reported in `term`, proves a loss. A report from an earlier term may predate the
+   * acknowledgement.
+   */
   isLost(node: NodeId, lastIndex: LogIndex, term: Term): boolean {
     const mark = this.#marks.get(node)
     return mark !== undefined && term > mark.term && lastIndex < mark.index

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The core's view of a log. In memory are the entries that are not yet durable or not yet applied, and some older ones for followers that are
-// a little behind; of what is older still only the term is asked, from the store. The marks: start <= applied <= commit <= last, and handed, stable <= last.
+// The core's view of a log. Memory holds the entries that are not yet durable or applied, plus a few older ones for lagging followers.
+// For anything older the core only looks up terms in the store.
+//
+// Invariants: start <= applied <= commit <= last, and stable <= submitted <= last.
 import { assert, must } from '#base/assert'
 import { EntryWindow } from './entry-window.ts'
 import type { ConfState, Entry, EntryKind, LogIndex, LogStart, Term } from './message.ts'
 
-/** The terms of durable entries, from the start of the log on. Synchronous; undefined outside. */
+/** Synchronous lookup of the terms of durable entries. Undefined outside the log. */
 export interface StableTerms {
   term(index: LogIndex): Term | undefined
 }
@@ -23,7 +25,7 @@ export type CommittedPage =
   | { readonly kind: 'held'; readonly entries: readonly Entry[] }
   | { readonly kind: 'stored'; readonly from: LogIndex; readonly to: LogIndex }
 
-/** What an entry weighs in the limits on bytes: its data, and what it costs when that is empty. */
+/** The size that an entry counts for in byte limits: its data plus a fixed overhead. */
 export const entryCostBytes = (data: Buffer): number => data.length + ENTRY_OVERHEAD_BYTES
 
 const ENTRY_OVERHEAD_BYTES = 64
@@ -34,15 +36,15 @@ export class RaftLog {
   /** Ends at `lastIndex`. Holds everything above `#releasedIndex` that this process has appended, and trailing entries below. */
   readonly #window: EntryWindow
   #lastIndex: LogIndex
-  /** Given out to be written, up to here. */
+  /** The last index submitted for writing. */
   #handedIndex: LogIndex
-  /** Durable up to here. */
+  /** The last durable index. */
   #stableIndex: LogIndex
   #commit: LogIndex
   #applied: LogIndex
-  /** The beginning of the log that a snapshot has given it, while the state machine does not have that snapshot yet. */
+  /** The log start set by a snapshot that the state machine has not installed yet. */
   #installing: LogStart | undefined
-  /** What need not be in memory: at least min(stable, applied). */
+  /** Entries up to this index may leave memory. At least min(stable, applied). */
   #releasedIndex: LogIndex
   #windowBytes = 0
   #uncommittedBytes = 0
@@ -87,27 +89,26 @@ export class RaftLog {
     return this.#applied
   }
 
-  /** The snapshot that the state machine has yet to be given. */
+  /** The snapshot that the state machine still has to install. */
   get installing(): LogStart | undefined {
     return this.#installing
   }
 
-  /** Weight of the entries in memory that are not yet durable or not yet applied. */
+  /** Size of the in-memory entries that are not yet durable or not yet applied. */
   get windowBytes(): number {
     return this.#windowBytes
   }
 
-  /** Weight of the entries in memory above the commit index. */
+  /** Size of the in-memory entries above the commit index. */
   get uncommittedBytes(): number {
     return this.#uncommittedBytes
   }
 
-  /** Whether there are entries that nobody was given to write. */
   get hasUnhanded(): boolean {
     return this.#handedIndex < this.#lastIndex
   }
 
-  /** Entries from here on are in memory. */
+  /** The first index in memory. */
   get heldFrom(): LogIndex {
     return this.#window.first
   }
@@ -127,13 +128,13 @@ export class RaftLog {
     return index >= this.#window.first ? this.#window.at(index).term : this.#stable.term(index)
   }
 
-  /** Whether a log that ends so is at least as complete as this one (R12). */
+  /** Whether a log with this last entry is at least as up to date as this one. */
   isCoveredBy(lastIndex: LogIndex, lastTerm: Term): boolean {
     const own = this.lastTerm
     return lastTerm > own || (lastTerm === own && lastIndex >= this.#lastIndex)
   }
 
-  /** The last index up to `index` whose entry is of `term` or an older one; the start of the log if there is none (R24). */
+  /** The last index up to `index` whose term is at most `term`, or the start of the log. */
   lastOfTerm(index: LogIndex, term: Term): LogIndex {
     let at = Math.min(index, this.#lastIndex)
     while (at > this.#start.index && must(this.term(at), 'the log has no gap') > term) at--
@@ -147,8 +148,8 @@ export class RaftLog {
   }
 
   /**
-   * Takes over entries that follow on one of this log. What is there already stays, also what is beyond: only an entry of another term shows
-   * that the rest is from a leader that has lost (R22). Returns the index of the first new entry, or undefined when there was none.
+   * Appends a leader's entries. Existing entries stay, even beyond the appended ones: only a conflicting term truncates the log.
+   * Returns the index of the first new entry, if any.
    */
   accept(entries: readonly Entry[]): LogIndex | undefined {
     let first: LogIndex | undefined
@@ -163,32 +164,32 @@ export class RaftLog {
     return first
   }
 
-  /** Entries from `from` on, which are in memory: one, and then at most `bytesMax` of them. */
+  /** In-memory entries starting at `from`, limited to `bytesMax` but at least one. */
   heldEntries(from: LogIndex, bytesMax: number, last = this.#lastIndex): readonly Entry[] {
     return this.#window.slice(from, this.#pageEnd(from, last + 1, bytesMax))
   }
 
-  /** The entries that nobody was given to write. */
+  /** The entries not yet submitted for writing. */
   unhanded(): readonly Entry[] {
     return this.#window.slice(this.#handedIndex + 1, this.#lastIndex + 1)
   }
 
-  /** The entries to write next. Each is given out once. */
+  /** Returns the entries to write next, and marks them as submitted. */
   handOut(): readonly Entry[] {
     const entries = this.unhanded()
     this.#handedIndex = this.#lastIndex
     return entries
   }
 
-  /** The log is durable up to the entry of that index and term. Without effect when the entry has been replaced since (R7). */
+  /** Marks the log durable up to this entry. Ignored if the entry has been replaced since. */
   stableTo(index: LogIndex, term: Term): void {
     if (this.term(index) !== term || index <= this.#stableIndex) return
-    assert(index <= this.#handedIndex, 'only entries that were given out become durable')
+    assert(index <= this.#handedIndex, 'only entries that were submitted become durable')
     this.#stableIndex = index
     this.#release()
   }
 
-  /** Whether the commit index moved. It never goes back, and never past the log (R10, R25). */
+  /** Returns whether the commit index advanced. It never decreases or passes the last index. */
   commitTo(index: LogIndex): boolean {
     if (index <= this.#commit) return false
     assert(index <= this.#lastIndex, 'commit <= last index: else this replica has lost log that it acknowledged')
@@ -200,8 +201,8 @@ export class RaftLog {
   }
 
   /**
-   * The entries after the applied one that are committed and durable here: one at least and then at most `bytesMax` of them. An
-   * entry that is not yet durable here is never given out, though others may have committed it (R6).
+   * The next entries to apply, limited to `bytesMax` but at least one. They must be locally durable, even if a quorum has committed
+   * them.
    */
   nextCommitted(bytesMax: number): CommittedPage | undefined {
     const from = this.#applied + 1
@@ -219,17 +220,17 @@ export class RaftLog {
     this.#release()
   }
 
-  /** Begins the log after `index`, where `conf` was in effect. Whether there was anything to drop. */
+  /** Moves the log start to `index`, where `conf` was in effect. Returns whether any entry was dropped. */
   compact(index: LogIndex, conf: ConfState): boolean {
-    assert(index <= this.#applied, 'the log is compacted only up to what is in the state machine (R42)')
+    assert(index <= this.#applied, 'the log is compacted only up to what is in the state machine')
     if (index <= this.#start.index) return false
     this.#start = { index, term: must(this.term(index), 'the term of an applied entry is known'), conf }
     return true
   }
 
-  /** Replaces the log by a snapshot, which ends at `start`. Nothing is applied before the state machine has it. */
+  /** Replaces the log with a snapshot that ends at `start`. Nothing is applied until the snapshot is installed. */
   restore(start: LogStart): void {
-    assert(start.index > this.#commit, 'a snapshot that replaces the log is ahead of it (R41)')
+    assert(start.index > this.#commit, 'a snapshot that replaces the log is ahead of it')
     this.#start = start
     this.#installing = start
     this.#window.reset(start.index + 1)
@@ -243,21 +244,21 @@ export class RaftLog {
     this.#trailingBytes = 0
   }
 
-  /** The state machine has the snapshot, durably. */
+  /** Records that the state machine has durably installed the snapshot. */
   installed(start: LogStart): void {
     this.#applied = start.index
-    // A later one may have come meanwhile, and is still to be installed.
+    // A later snapshot may have arrived meanwhile.
     if (this.#installing === start) this.#installing = undefined
   }
 
-  /** How much to keep in memory of what is durable and applied, for followers that are a little behind: nothing before the index `from`. */
+  /** Keeps up to `bytesMax` of durable, applied entries in memory for lagging followers, but none before `from`. */
   keepTrailing(bytesMax: number, from: LogIndex = 0): void {
     this.#trailingBytesMax = bytesMax
     this.#trailingFrom = from
     this.#trim()
   }
 
-  /** Lets go of what is durable, committed and not applied, as far as it weighs more than `bytesMax`: it is read from the store when it is applied. */
+  /** Evicts durable, committed entries beyond `bytesMax`. They are read back from the store when they are applied. */
   shrink(bytesMax: number): void {
     const to = Math.min(this.#stableIndex, this.#commit)
     while (this.#windowBytes > bytesMax && this.#window.first <= to) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who belongs to the group, now and as of every applied index since the start of the log. A change takes effect when it is applied (R32).
+// The group's configuration, now and at every applied index since the log start. A change takes effect when it is applied.
 import { assert, must } from '#base/assert'
 import { changedConf, decodeConfChange, isJoint } from './conf-change.ts'
 import type { ConfState, Entry, LogIndex, LogStart, NodeId } from './message.ts'
@@ -12,13 +12,13 @@ interface ConfSince {
 
 export class Membership {
   readonly #node: NodeId
-  /** Ascending; the first one is of the start of the log or older. */
+  /** Ordered by index. The first element is at or before the log start. */
   #history: ConfSince[]
   #voters: VoterSets
-  /** Changes in the log that are not applied, ascending. */
+  /** Unapplied membership changes, in log order. */
   #unapplied: Entry[]
 
-  /** `confEntries` are the changes in the log, those that are not applied included. */
+  /** `confEntries`: all membership changes in the log, applied or not. */
   constructor(node: NodeId, start: LogStart, applied: LogIndex, confEntries: readonly Entry[]) {
     this.#node = node
     this.#history = [start]
@@ -40,12 +40,12 @@ export class Membership {
     return isVoter(this.#voters, this.#node)
   }
 
-  /** Whether this replica needs to ask nobody. */
+  /** Whether this replica is a quorum by itself. */
   get isOnlyVoter(): boolean {
     return isOnlyVoter(this.#voters, this.#node)
   }
 
-  /** Whether there is nobody else at all, now. */
+  /** Whether this replica is the only member, learners included. */
   get isAlone(): boolean {
     return this.isOnlyVoter && this.conf.learners.length === 0
   }
@@ -54,7 +54,7 @@ export class Membership {
     return isJoint(this.conf)
   }
 
-  /** Whether the log has a change, up to `index`, that is not in effect. */
+  /** Whether the log has an unapplied change at or below `index`. */
   hasUnapplied(index: LogIndex): boolean {
     const first = this.#unapplied[0]
     return first !== undefined && first.index <= index
@@ -79,7 +79,7 @@ export class Membership {
     while ((this.#unapplied.at(-1)?.index ?? 0) >= index) this.#unapplied.pop()
   }
 
-  /** Puts a committed change into effect. One that a snapshot has overtaken already is. */
+  /** Applies a committed change, unless a snapshot already covers it. */
   apply(entry: Entry): void {
     if (entry.index <= this.#last().index) return
     assert(this.#unapplied.shift()?.index === entry.index, 'changes of the membership are applied in order, none twice and none left out')
@@ -94,7 +94,7 @@ export class Membership {
     this.#voters = voterSetsOf(start.conf)
   }
 
-  /** As of an applied index, not before the start of the log. */
+  /** The configuration at an applied index, which must not precede the log start. */
   confAt(index: LogIndex): ConfState {
     return must(
       this.#history.findLast((since) => since.index <= index),
@@ -102,7 +102,7 @@ export class Membership {
     ).conf
   }
 
-  /** The log begins after `index`. */
+  /** Drops the history that precedes the new log start. */
   compact(index: LogIndex): void {
     const first = this.#history.findLastIndex((since) => since.index <= index)
     if (first > 0) this.#history = this.#history.slice(first)

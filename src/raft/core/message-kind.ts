@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a message of another term than the receiver's means, by its kind.
+// Classifies messages for the handling of terms.
 import { assertNever } from '#base/assert'
 import type { AppendRequest, HeartbeatRequest, Message, SnapshotOffer, TimeoutNow } from './message.ts'
 
 export type LeaderMessage = AppendRequest | HeartbeatRequest | SnapshotOffer | TimeoutNow
 
-/** Whether only the leader of a term says so. */
+/** Whether only a leader sends this kind of message. */
 export function isFromLeader(message: Message): message is LeaderMessage {
   switch (message.kind) {
     case 'appendRequest':
@@ -26,6 +26,6 @@ export function isFromLeader(message: Message): message is LeaderMessage {
   }
 }
 
-/** Whether its term has begun: pre-votes speak of one that nobody may ever open (R13). */
+/** Whether the receiver adopts a higher term from the message. Pre-votes name a term that may never start. */
 export const raisesTerm = (message: Message): boolean =>
   message.kind !== 'preVoteRequest' && !(message.kind === 'preVoteResponse' && message.granted)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The vocabulary of the consensus core.
+// Entries, persistent state and messages of the Raft core.
 
 export type NodeId = number
-/** Identity of a group, incarnation included: never reused after the group is deleted. u32, from 1. */
+/** A u32 starting at 1. Never reused after the group is deleted. */
 export type GroupId = number
 export type LogIndex = number
 export type Term = number
@@ -24,29 +24,29 @@ export interface Entry {
   readonly data: Buffer
 }
 
-/** What a replica must never forget. */
+/** The state that a replica persists besides its log. */
 export interface HardState {
   readonly term: Term
-  /** Who got this replica's vote in `term`, or NODE_NONE. */
+  /** The candidate voted for in `term`, or NODE_NONE. */
   readonly vote: NodeId
   readonly commit: LogIndex
 }
 
-/** Who belongs to a group. A node is in `voters` or in `learners`, not in both; all lists ascend. */
+/** The members of a group. `voters` and `learners` are disjoint, and all lists are in ascending order. */
 export interface ConfState {
   readonly voters: readonly NodeId[]
-  /** Have the log and no vote. */
+  /** Replicas without a vote. */
   readonly learners: readonly NodeId[]
-  /** The voters before the change that is under way: they must agree as well (joint consensus, R32). Empty when none is. */
+  /** During joint consensus the old voters, whose quorum is also required. Otherwise empty. */
   readonly outgoing: readonly NodeId[]
   /** Voters of `outgoing` that are learners once the change is complete. */
   readonly learnersNext: readonly NodeId[]
 }
 
-/** Of a replica that has not taken part in anything yet. */
+/** The hard state of a new replica. */
 export const HARD_STATE_NONE: HardState = Object.freeze({ term: TERM_NONE, vote: NODE_NONE, commit: INDEX_NONE })
 
-/** Before anything is known of a group: whoever has this stays quiet until a leader tells it more. */
+/** The configuration of an empty replica, which stays passive until a leader contacts it. */
 export const CONF_NONE: ConfState = Object.freeze({ voters: [], learners: [], outgoing: [], learnersNext: [] })
 
 /** Everything up to `index` is in the state machine and no longer in the log. */
@@ -56,20 +56,20 @@ export interface LogStart {
   readonly conf: ConfState
 }
 
-/** Nothing is in the state machine, and nobody belongs to the group. */
+/** The log start of an empty replica. */
 export const START_NONE: LogStart = Object.freeze({ index: INDEX_NONE, term: TERM_NONE, conf: CONF_NONE })
 
 interface Envelope {
   readonly from: NodeId
   readonly to: NodeId
-  /** Of the sender when it sent. A lower one than the receiver's marks the message as stale. Pre-votes differ, see there. */
+  /** The sender's term. A term below the receiver's marks the message as stale. Pre-votes define it differently. */
   readonly term: Term
 }
 
-/** Asks, before an election, whether there would be a vote. Changes nothing at the voter (R13). */
+/** Asks whether the voter would grant a vote, without changing its state. */
 export interface PreVoteRequest extends Envelope {
   readonly kind: 'preVoteRequest'
-  /** The one that the election would open. */
+  /** The term that the election would start. */
   readonly term: Term
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
@@ -77,20 +77,20 @@ export interface PreVoteRequest extends Envelope {
 
 export interface PreVoteResponse extends Envelope {
   readonly kind: 'preVoteResponse'
-  /** Granted, that of the request; refused, the voter's own. */
+  /** The request's term if granted, otherwise the voter's. */
   readonly term: Term
   readonly granted: boolean
-  /** What the voter knows to be committed. A candidate that has this entry, and did not know, may lack a change of the membership. */
+  /** The voter's commit index. It lets a candidate learn that a membership change in its log is committed. */
   readonly commit: LogIndex
   readonly commitTerm: Term
 }
 
-/** A candidate asks for a vote. It has one if its log is at least as complete as the voter's (R12). */
+/** Granted only if the candidate's log is at least as up to date as the voter's. */
 export interface VoteRequest extends Envelope {
   readonly kind: 'voteRequest'
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
-  /** The leader itself asked for this election, so its being alive is no reason to refuse (R14, R37). */
+  /** The election is a leadership transfer, so a live leader is no reason to refuse. */
   readonly transfer: boolean
 }
 
@@ -99,36 +99,36 @@ export interface VoteResponse extends Envelope {
   readonly granted: boolean
 }
 
-/** Entries that follow the one at (previousIndex, previousTerm). Without entries, a question whether that one is there. */
+/** Entries that follow (previousIndex, previousTerm). Without entries, a probe for that entry. */
 export interface AppendRequest extends Envelope {
   readonly kind: 'appendRequest'
   readonly previousIndex: LogIndex
   readonly previousTerm: Term
   readonly entries: readonly Entry[]
   readonly commit: LogIndex
-  /** Counts the leader's requests in its term, from 1. The answer repeats it, so that one that comes late is known (R46). */
+  /** Numbers the leader's requests within its term, from 1. The response echoes it, which exposes stale responses. */
   readonly sequence: number
 }
 
 export interface AppendResponse extends Envelope {
   readonly kind: 'appendResponse'
-  /** Accepted: the sender's log is durable and equal to the leader's up to here. Rejected: the `previousIndex` that it does not have. */
+  /** If accepted, the last durable index that matches the leader's log. If rejected, the request's `previousIndex`. */
   readonly index: LogIndex
   readonly rejected: boolean
-  /** Rejected: the two logs may be equal only up to here, and the term of that entry (R24). Else 0. */
+  /** If rejected, the last index at which the logs can match, and its term. Otherwise 0. */
   readonly hintIndex: LogIndex
   readonly hintTerm: Term
-  /** Of the request that is answered; 0 when the answer is to none. */
+  /** The request's sequence number; 0 for an unsolicited response. */
   readonly sequence: number
 }
 
 export interface HeartbeatRequest extends Envelope {
   readonly kind: 'heartbeatRequest'
-  /** min(match, commit): never beyond what the follower is known to have (R21). */
+  /** min(match, commit), so never beyond the entries that the follower is known to have. */
   readonly commit: LogIndex
-  /** Of the entry there, so that a follower which has another one learns that it has lost log (R25); TERM_NONE when the leader's log begins later. */
+  /** The term of the entry at `commit`, by which a follower detects that it lost entries. TERM_NONE if the leader has compacted it. */
   readonly commitTerm: Term
-  /** Counter of the leader, scoped to its term (R28). */
+  /** The ReadIndex heartbeat round, scoped to the leader's term. */
   readonly readRound: number
 }
 
@@ -137,28 +137,28 @@ export interface HeartbeatResponse extends Envelope {
   readonly readRound: number
 }
 
-/** What a snapshot is; its bytes go by a stream of their own (R38), and are durable when this is stepped. */
+/** Snapshot metadata. The data travels on a separate stream and is durable before this message is stepped. */
 export interface SnapshotOffer extends Envelope {
   readonly kind: 'snapshotOffer'
   readonly start: LogStart
   readonly formatVersion: number
 }
 
-/** The leader hands over: campaign now. */
+/** Tells the target of a leadership transfer to campaign now. */
 export interface TimeoutNow extends Envelope {
   readonly kind: 'timeoutNow'
 }
 
 /**
- * The receiver has acknowledged the log up to `index` to the sender, and has shown that it does not hold it any more (R46). `term` is the latest that the
- * sender has led. It counts in every term: what was acknowledged in one is owed in all.
+ * Tells a replica that it no longer has entries which it acknowledged up to `index`. `term` is the last one that the sender led. The
+ * notice is valid in any term.
  */
 export interface LogLostNotice extends Envelope {
   readonly kind: 'logLost'
   readonly index: LogIndex
 }
 
-/** What replicas say to each other, and a replica to itself: its own vote and its own acknowledgement count only once they are durable (R3). */
+/** Messages between replicas. A replica also sends its own vote and acknowledgement to itself, so that they count only once durable. */
 export type Message =
   | PreVoteRequest
   | PreVoteResponse

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the core wants sent: at once, or only when everything before it is durable (R3).
+// Outgoing messages of the core: those to send at once, and those that wait for the next durable write.
 import type { LogIndex, Message, NodeId } from './message.ts'
 
-/** Entries [from, end) are to be read for a replica that needs older ones than are in memory; answered by `loaded` or `loadFailed`. */
+/** A request to read entries [from, end) from the store for a lagging replica. Completed by `loaded` or `loadFailed`. */
 export interface EntryLoad {
   readonly to: NodeId
   readonly from: LogIndex
@@ -12,7 +12,7 @@ export interface EntryLoad {
 export interface Output {
   readonly messages: readonly Message[]
   readonly loads: readonly EntryLoad[]
-  /** Replicas that need a snapshot; each named once, until `snapshotDone`. */
+  /** Replicas that need a snapshot. None is listed again before `snapshotDone`. */
   readonly snapshotsTo: readonly NodeId[]
 }
 
@@ -34,7 +34,7 @@ export class Outbox {
     this.#messages.push(message)
   }
 
-  /** Promises something that must be durable first. */
+  /** Queues a message, such as a vote, whose promise must be durable first. */
   sendAfterPersist(message: Message): void {
     this.#afterPersist.push(message)
   }

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Arithmetic of majorities. Who votes is decided by the configuration; what was stored or voted, by the callers.
+// Quorum arithmetic for commit indexes and elections, including joint consensus.
 import { assert } from '#base/assert'
 import { type ConfState, INDEX_NONE, type LogIndex, type NodeId } from './message.ts'
 
-/** Above every index: what an empty quorum has stored. */
+/** Above every index: the commit index of an empty voter set. */
 export const INDEX_MAX: LogIndex = Number.MAX_SAFE_INTEGER
 
-/**
- * The sets of which each must agree by majority. `outgoing` is empty except while a membership change is under way (joint
- * consensus, R32), when the old voters must agree as well.
- */
+/** The voter sets that must each reach a quorum. `outgoing` is empty except during joint consensus. */
 export interface VoterSets {
   readonly incoming: readonly NodeId[]
   readonly outgoing: readonly NodeId[]
@@ -21,19 +18,17 @@ export const voterSetsOf = (conf: ConfState): VoterSets => ({ incoming: conf.vot
 
 export const isVoter = (sets: VoterSets, node: NodeId): boolean => sets.incoming.includes(node) || sets.outgoing.includes(node)
 
-/** Whether `node` needs to ask nobody: it is the one voter there is. */
 export const isOnlyVoter = (sets: VoterSets, node: NodeId): boolean =>
   sets.incoming.length === 1 && sets.incoming[0] === node && sets.outgoing.every((voter) => voter === node)
 
-/** Smallest count of which any two sets of voters overlap. */
 export const majority = (count: number): number => Math.floor(count / 2) + 1
 
-/** Highest index stored by every majority that must agree. */
+/** The highest index stored by a quorum of each voter set. */
 export function committedIndex(sets: VoterSets, matched: (voter: NodeId) => LogIndex | undefined): LogIndex {
   return Math.min(committedBy(sets.incoming, matched), committedBy(sets.outgoing, matched))
 }
 
-/** Where an election stands. `votes` answers undefined for a voter that has not been heard. */
+/** Tallies an election. `votes` returns undefined for a voter that has not responded. */
 export function voteResult(sets: VoterSets, votes: (voter: NodeId) => boolean | undefined): VoteResult {
   const incoming = resultOf(sets.incoming, votes)
   const outgoing = resultOf(sets.outgoing, votes)
@@ -41,7 +36,7 @@ export function voteResult(sets: VoterSets, votes: (voter: NodeId) => boolean | 
   return incoming === 'won' && outgoing === 'won' ? 'won' : 'pending'
 }
 
-/** An empty set holds nothing back, so that a joint quorum is the minimum of its halves. */
+/** An empty set imposes no bound, so the joint result is simply the minimum of both sets. */
 function committedBy(voters: readonly NodeId[], matched: (voter: NodeId) => LogIndex | undefined): LogIndex {
   if (voters.length === 0) return INDEX_MAX
   const ascending = voters.map((voter) => matched(voter) ?? INDEX_NONE).sort((a, b) => a - b)

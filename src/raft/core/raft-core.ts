@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One replica of one group: takes messages, ticks and proposals, and says through `ready` what must become durable, and through `takeOutput`
-// what may be sent at once (R1). No clock, no promise, no I/O: the same inputs always give the same outputs.
+// The Raft state machine of one replica. It takes messages, ticks and proposals; `ready` returns what must be persisted, and
+// `takeOutput` what may be sent at once. It is deterministic: no clock, promises or I/O.
 import { assert, assertNever } from '#base/assert'
 import { acknowledgement } from './answer.ts'
 import { BOOTSTRAP_TERM, bootstrapChanges } from './bootstrap.ts'
@@ -40,13 +40,15 @@ export const NOT_LEADER = Object.freeze({ kind: 'refused', reason: 'notLeader' }
 const OVER_LIMIT = Object.freeze({ kind: 'refused', reason: 'overLimit' } as const)
 const TRANSFERRING = Object.freeze({ kind: 'refused', reason: 'transferring' } as const)
 
-/** When a leader is gone, its followers stand one after the other: each has so many ticks. */
+/** After a leader has exited, its followers campaign in id order, this many ticks apart. */
 const GONE_TICKS = 2
 
 /**
- * What its driver owes it, for what is written: `ready`; `entries`, `hardState` and `start` in one write, synced if `mustSync`; `advance`; `nextCommitted` and `appliedTo`
- * until there is no more; `takeReads`. `takeOutput` may be called at any time, also while a write is under way: its loads are answered by `loaded` or `loadFailed`, its
- * snapshots by `snapshotDone`.
+ * The driver's loop is: call `ready`; write its `entries`, `hardState` and `start` atomically, synced if `mustSync`; call `advance`;
+ * drain `nextCommitted` with `appliedTo`; call `takeReads`.
+ *
+ * `takeOutput` may be called at any time, even during a write. Its loads are completed by `loaded` or `loadFailed`, and its snapshots
+ * by `snapshotDone`.
  */
 export class RaftCore {
   readonly #node: NodeId
@@ -63,9 +65,9 @@ export class RaftCore {
   readonly #guard: VoteGuard
   readonly #outbox = new Outbox()
   readonly #persisted: Persisted
-  /** Given out and not yet durable. One at a time, so that writes become durable in the order of the log. */
+  /** The `Ready` being written. There is one at a time, so writes become durable in log order. */
   #inFlight: Ready | undefined
-  /** The last index that `entriesAhead` has given. */
+  /** The last index returned by `entriesAhead`. */
   #aheadIndex: LogIndex = 0
   /** This process has held everything that a leader had committed, so its disk was not missing acknowledged entries, or they were replicated again. */
   #hasCaughtUp = false
@@ -73,14 +75,11 @@ export class RaftCore {
 
   constructor(options: RaftCoreOptions) {
     const { node, hardState, start, lastIndex, applied, confEntries, stable, limits, timing, random, skipsAhead = () => false } = options
-    assert(
-      timing.heartbeatTicks > 0 && timing.electionTicks > timing.heartbeatTicks,
-      'a leader is heard several times before it is missed (R16)',
-    )
+    assert(timing.heartbeatTicks > 0 && timing.electionTicks > timing.heartbeatTicks, 'the election timeout exceeds the heartbeat interval')
     this.#node = node
     this.#limits = limits
     this.#timing = timing
-    // What was applied or dropped from the log had been committed, though the commit index on disk may be older.
+    // Applied and compacted entries were committed, even if the stored commit index is older.
     const commit = Math.max(hardState.commit, start.index, applied)
     const log = new RaftLog({ stable, start, lastIndex, commit, applied })
     assert(log.lastTerm <= hardState.term, 'no entry is of a later term than the replica')
@@ -112,12 +111,12 @@ export class RaftCore {
     return this.#election.term
   }
 
-  /** NODE_NONE while nobody is known to lead. */
+  /** NODE_NONE while the leader is unknown. */
   get leader(): NodeId {
     return this.#election.leader
   }
 
-  /** As of the last change that was applied. */
+  /** The last applied configuration. */
   get conf(): ConfState {
     return this.#membership.conf
   }
@@ -134,37 +133,36 @@ export class RaftCore {
     return this.#log.lastIndex
   }
 
-  /** Of a leader: members that have not answered lately, or lack what was committed a while ago. */
+  /** On a leader, the members that are unresponsive or well behind the commit index. */
   get absent(): readonly NodeId[] {
     return this.#replication.absent
   }
 
-  /** A snapshot has taken the place of the log, and is not yet in the state machine. */
+  /** A snapshot has replaced the log but is not yet in the state machine. */
   get isInstalling(): boolean {
     return this.#log.installing !== undefined
   }
 
-  /** Known to be durable here up to this entry. */
+  /** The last locally durable index. */
   get stableIndex(): LogIndex {
     return this.#log.stableIndex
   }
 
-  /** Of an entry from the start of the log to its end; undefined outside. */
+  /** Undefined outside the log. */
   termAt(index: LogIndex): Term | undefined {
     return this.#log.term(index)
   }
 
-  /** Leads, and the first entry of its term is applied: so are all entries of earlier terms (R20). */
+  /** Whether this replica leads and has applied its term's first entry, and therefore all earlier ones. */
   get servesTerm(): boolean {
     return this.role === 'leader' && this.#log.term(this.#log.applied) === this.term
   }
 
-  /** Whether leadership is being handed over. */
   get isTransferring(): boolean {
     return this.#leadership.isTransferring
   }
 
-  /** Whether time matters to this replica. Who is alone in its group waits for nobody, except that somebody must make it begin. */
+  /** A sole member needs ticks only until it has campaigned. */
   get needsTicks(): boolean {
     return !this.#membership.isAlone || this.role === 'follower' || this.role === 'preCandidate'
   }
@@ -181,7 +179,6 @@ export class RaftCore {
     else this.#election.stepDown()
   }
 
-  /** Time has passed. */
   tick(): void {
     if (this.#isQuarantined) return
     this.#keepTrailing()
@@ -189,14 +186,14 @@ export class RaftCore {
     else if (!this.#leadership.tick()) this.#resign()
   }
 
-  /** Stands for election, without asking first whether it would win. Without effect on a leader, on a candidate, and on who may not lead. */
+  /** Starts an election without a pre-vote. Ignored on a leader, a candidate and a non-voter. */
   campaign(): void {
     if (!this.#isQuarantined) this.#candidacy.campaign(false)
   }
 
   /**
-   * Returns why the message was rejected, if it was: term, vote, log and commit index are then unchanged. Throws LogLost when the message shows that this replica
-   * started without entries that it had acknowledged: it must be ended (R25, R46).
+   * Handles a message. Returns the reason if it is rejected, in which case term, vote, log and commit index are unchanged. Throws
+   * LogLost if the message proves that this replica started without entries that it had acknowledged.
    */
   step(message: Message): Rejection | undefined {
     if (this.#isQuarantined) return isFromLeader(message) ? 'conflictingState' : undefined
@@ -208,7 +205,7 @@ export class RaftCore {
 
   /** Compares what a message claims to be acknowledged with this log. */
   #checkAcknowledged(message: Message): Rejection | undefined {
-    // A notice about entries that are committed here was true of an earlier time.
+    // A notice about locally committed entries is stale.
     if (message.kind === 'logLost') return message.index > this.commit ? this.#onLossClaimed(message.index) : undefined
     if (message.term < this.term) return undefined
     if (message.kind === 'heartbeatRequest' && this.#follower.lacksCommit(message)) return this.#onLossClaimed(message.commit)
@@ -279,7 +276,7 @@ export class RaftCore {
         if (this.role === 'leader') this.#leadership.onHeartbeatResponse(message.from, message.readRound)
         return
       case 'timeoutNow':
-        // Who stands already is not told twice (R37).
+        // A duplicate must not restart a running election.
         if (this.role === 'follower') this.#candidacy.campaign(true)
         return
       default:
@@ -297,7 +294,7 @@ export class RaftCore {
     return { kind: 'appended', index, term }
   }
 
-  /** Proposes a change of the membership, which takes effect when it is applied. One at a time (R32, R33). */
+  /** Proposes a membership change, which takes effect when applied. Only one may be pending. */
   proposeConf(change: ConfChange): ProposeOutcome {
     if (this.role !== 'leader') return NOT_LEADER
     if (this.isTransferring) return TRANSFERRING
@@ -333,42 +330,42 @@ export class RaftCore {
     return this.conf
   }
 
-  /** Hands leadership over to another voter. It is over when this replica leads no more, or, if that fails, when `isTransferring` ends. */
+  /** Starts a leadership transfer. It has succeeded when this replica stops leading, and failed if `isTransferring` ends first. */
   transfer(to: NodeId): 'started' | 'refused' {
     return this.role === 'leader' ? this.#leadership.transfer(to) : 'refused'
   }
 
-  /** Whether a replica takes entries as they come, and has those up to `index`. Only the leader knows. */
+  /** Whether a replica is in 'replicate' state and has the log up to `index`. Always false on a non-leader. */
   follows(node: NodeId, index: LogIndex): boolean {
     const progress = this.#replication.progress(node)
     return progress?.state === 'replicate' && progress.counted >= index
   }
 
-  /** Asks to read the state as of now. The answer comes through `takeReads`, when everything committed by now is applied. */
+  /** Starts a linearizable read. `takeReads` reports it once everything committed by now is applied. */
   readIndex(): ReadOutcome {
     if (this.role !== 'leader') return NOT_LEADER
     if (this.#leadership.reads.count >= this.#limits.readsMax) return OVER_LIMIT
     return { kind: 'accepted', read: this.#leadership.read() }
   }
 
-  /** Reads that can be served now, or never. Each is returned once. */
+  /** Removes and returns the reads that are servable or lost. */
   takeReads(): readonly ReadResult[] {
     return this.#leadership.reads.take(this.#log.applied)
   }
 
-  /** Messages to that node may have been lost. */
+  /** Reports that messages to a node may have been lost. */
   unreachable(node: NodeId): void {
     this.#replication.unreachable(node)
   }
 
-  /** The process of that node has ended. If it led, this replica stands soon: the others that may are asked to wait for it, or it waits for them. */
+  /** Reports that a node's process has exited. If it was the leader, the followers campaign early, staggered to avoid a split vote. */
   gone(node: NodeId): void {
     if (this.role !== 'follower' || this.leader !== node) return
     const rank = this.conf.voters.filter((voter) => voter !== node && voter < this.#node).length
     this.#election.loseLeader(rank * GONE_TICKS)
   }
 
-  /** The answer to a load: entries from its `from` on, at least one. */
+  /** Completes an `EntryLoad` with at least one entry. */
   loaded(to: NodeId, entries: readonly Entry[]): void {
     this.#replication.loaded(to, entries)
   }
@@ -377,7 +374,7 @@ export class RaftCore {
     this.#replication.loadFailed(to)
   }
 
-  /** The transfer of a snapshot to that node has ended: with the index that was installed there, or without success (R40). */
+  /** Completes a snapshot transfer. `index` is the installed index, or undefined after a failure. */
   snapshotDone(node: NodeId, index: LogIndex | undefined): void {
     this.#replication.snapshotDone(node, index)
   }
@@ -388,51 +385,48 @@ export class RaftCore {
     return this.#follower.wouldInstall(offer.start.index, offer.start.term)
   }
 
-  /** Replicas that have lost log which they had acknowledged to this leader: they are told, and not counted any more (R46). Each is named once. */
+  /** Returns the replicas newly found to have lost acknowledged entries. */
   takeForgetful(): readonly NodeId[] {
     return this.#replication.takeForgetful()
   }
 
-  /** Whether `takeOutput` has something to give. */
   hasOutput(): boolean {
     return !this.#outbox.isEmpty || (this.role === 'leader' && this.#leadership.hasOutput)
   }
 
-  /** What may be sent at once, also while a write is under way: a leader's entries leave before they are durable here (R6, R17). */
+  /** Returns what may be sent at once. A leader replicates entries in parallel with its own write. */
   takeOutput(): Output {
     if (this.role === 'leader') this.#leadership.flush()
     return this.#outbox.take()
   }
 
-  /** Whether `ready` has something to give. */
   hasReady(): boolean {
     return this.#inFlight === undefined && (this.#hasUnwritten() || this.#outbox.hasAfterPersist)
   }
 
-  /** Whether `entriesAhead` has any. */
   get hasEntriesAhead(): boolean {
     return this.role === 'leader' && this.#log.hasUnhanded
   }
 
-  /** Those that the next ready will have, if they may be written before it: only a leader's, whose term, vote and snapshot are durable. */
+  /** Entries of the next `Ready` that may be written early. Only a leader has any, since its term, vote and snapshot are durable. */
   entriesAhead(): readonly Entry[] {
     const entries = this.hasEntriesAhead ? this.#log.unhanded() : []
     this.#aheadIndex = entries.at(-1)?.index ?? 0
     return entries
   }
 
-  /** What to write. The caller owes `advance` for it before it may ask again. */
+  /** Returns the next write. The caller must call `advance` before calling this again. */
   ready(): Ready {
     assert(this.#inFlight === undefined, 'a ready is advanced before the next is taken')
     const log = this.#log
     const isBehind = this.#isBehind()
     const entries = log.handOut()
     const { lastIndex, lastTerm } = log
-    // The leader counts itself only once its own write is durable (R6).
+    // The leader counts itself only once its own write is durable.
     if (this.role === 'leader' && entries.length > 0)
       this.#outbox.sendAfterPersist(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0))
     const start = this.#persisted.changedStart(log.start)
-    // The commit index alone would be a write before the sync that these entries wait for. It goes with a later one (R5).
+    // Writing just the commit index would delay the sync that these entries wait for, so it goes with a later write.
     const isAllAhead = !isBehind && entries.length > 0 && lastIndex === this.#aheadIndex
     this.#inFlight = {
       entries,
@@ -450,25 +444,25 @@ export class RaftCore {
     return this.#inFlight
   }
 
-  /** The write of the last `ready` is durable, and its snapshot, if it has one, is in the state machine. */
+  /** Reports that the last `Ready` is durable and that its snapshot, if any, is installed. */
   advance(): void {
     const ready = this.#inFlight
-    assert(ready !== undefined, 'only a ready that was given out is advanced')
+    assert(ready !== undefined, 'only a ready that was taken is advanced')
     this.#inFlight = undefined
     if (ready.snapshot !== undefined) {
       this.#log.installed(ready.snapshot)
       // The snapshot may span the removal and the return of any member.
       this.#replication.keepMarksOf([])
     }
-    // In a later term the entry at that index may have been replaced and come back. Every ready tells the end of the log, so
-    // that the first one of the later term makes up for what is dropped here (R7).
+    // After a term change the entry may have been replaced and restored (ABA). Ignoring the report is safe, because the next `Ready`
+    // reports the end of the log again.
     if (ready.term === this.term) this.#log.stableTo(ready.lastIndex, ready.lastTerm)
-    // A leader whose state machine is behind refuses proposals (M8). A follower cannot, and reads what it applies from the store instead.
+    // A leader with a slow state machine refuses proposals. A follower cannot, so it evicts entries and reads them back later.
     if (this.role !== 'leader') this.#log.shrink(this.#limits.windowBytesMax)
     for (const message of ready.messagesAfterPersist) if (message.to === this.#node) this.step(message)
   }
 
-  /** The entries to apply next, of about `bytesMax` at most; the same ones until `appliedTo` is told. */
+  /** The next entries to apply, about `bytesMax` at most. Returns the same ones until `appliedTo` is called. */
   nextCommitted(bytesMax: number): CommittedPage | undefined {
     return this.#isQuarantined ? undefined : this.#log.nextCommitted(bytesMax)
   }
@@ -480,7 +474,7 @@ export class RaftCore {
     if (this.role === 'leader') this.#leadership.leaveJoint()
   }
 
-  /** Drops the log up to `index`, which the state machine must hold durably. Whether there was anything to drop. */
+  /** Drops the log up to `index`, which the state machine must hold durably. Returns whether any entry was dropped. */
   compact(index: LogIndex): boolean {
     if (index <= this.#log.start.index) return false
     if (!this.#log.compact(index, this.#membership.confAt(index))) return false
@@ -488,7 +482,7 @@ export class RaftCore {
     return true
   }
 
-  /** What a snapshot of the state as of an applied index says of itself; undefined when the log does not go back so far. */
+  /** The metadata for a snapshot at an applied index. Undefined if that index is compacted. */
   startAt(index: LogIndex): LogStart | undefined {
     const term = this.#log.term(index)
     if (term === undefined || index > this.#log.applied) return undefined
@@ -503,23 +497,23 @@ export class RaftCore {
     return this.#log.hasUnhanded || this.#isBehind()
   }
 
-  /** A candidate that has less than it had acknowledged when this replica led: it gets no vote (R46). */
+  /** A candidate that lacks entries which it acknowledged to this replica gets no vote. */
   #isForgetful(message: Message): boolean {
     if (message.kind !== 'preVoteRequest' && message.kind !== 'voteRequest') return false
     const term = message.kind === 'voteRequest' ? message.term : message.term - 1
     return this.#replication.accuses(message.from, message.lastIndex, term)
   }
 
-  /** A candidate of a later term, while a leader is alive that did not ask for it (R14). */
+  /** Whether a vote request would disrupt a live leader that did not ask for a transfer. */
   #disturbs(message: Message): boolean {
     if (message.kind !== 'preVoteRequest' && message.kind !== 'voteRequest') return false
     if (message.term <= this.term || (message.kind === 'voteRequest' && message.transfer)) return false
     return this.role === 'leader' || (this.leader !== NODE_NONE && this.#election.elapsedTicks < this.#timing.electionTicks)
   }
 
-  /** Of an older term: among others, this replica's own acknowledgements from before a change of term (R7). */
+  /** Handles a message of an older term, which may be this replica's own delayed acknowledgement. */
   #onStale(message: Message): void {
-    // A leader that this replica has left behind learns the later term, or it could never lead this replica again (R15).
+    // The stale leader must learn the new term, or this replica could never rejoin it.
     if (isFromLeader(message)) this.#answer(acknowledgement(this.#node, message.from, this.term, INDEX_NONE, 0))
     else if (message.kind === 'preVoteRequest') this.#candidacy.onPreVoteRequest(message)
   }
@@ -541,13 +535,13 @@ export class RaftCore {
     this.#election.follow(term)
   }
 
-  /** Leads no more, in the same term. */
+  /** Steps down within the same term. */
   #resign(): void {
     this.#leadership.end()
     this.#election.stepDown()
   }
 
-  /** Entries that are kept for nobody would outlive young garbage, and have V8 collect the whole heap (D-203). */
+  /** Keeps only entries that a follower needs. Others would be promoted to V8's old generation and cause full collections (D-203). */
   #keepTrailing(): void {
     this.#log.keepTrailing(this.#limits.trailingBytes, this.#replication.firstLacked)
   }

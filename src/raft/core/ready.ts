@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the core wants done before it goes on: written, made durable, then sent (R3-R5).
+// The unit of work between the core and its driver: state to persist, and messages to send afterwards.
 import { assert } from '#base/assert'
 import {
   type Entry,
@@ -14,28 +14,28 @@ import {
 } from './message.ts'
 
 export interface Ready {
-  /** To be written in one batch with the hard state and the start. An entry replaces every stored one at or above its index (R4). */
+  /** Written atomically with the hard state and the start. An entry replaces all stored entries at or above its index. */
   readonly entries: readonly Entry[]
   readonly hardState: HardState | undefined
-  /** The log begins after this point from now on. */
+  /** The new log start, if it has changed. */
   readonly start: LogStart | undefined
-  /** The same as `start`, when a snapshot has replaced the log: the state machine must hold it, durably, before the log is written (R41). */
+  /** Equal to `start` if a snapshot replaced the log. The state machine must install it durably before the log is written. */
   readonly snapshot: LogStart | undefined
-  /** Whether the write must be durable before `advance`: entries, a term, a vote, a start, or the commit index of a change of the membership. Any other need not be (R5). */
+  /** Whether the write needs an fsync before `advance`. Only a bare commit index does not, unless it commits a membership change. */
   readonly mustSync: boolean
-  /** Leave after the write is durable. Those to this node itself are taken by `advance`. */
+  /** Sent once the write is durable. `advance` steps those addressed to this replica. */
   readonly messagesAfterPersist: readonly Message[]
-  /** The term in which this was made, and the end of the log: what `advance` reports as durable (R7). */
+  /** The term and the end of the log when this was created, which `advance` marks as durable. */
   readonly term: Term
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
 }
 
-/** The hard state and the log start as the store has them, or will once what was given out is written. */
+/** The hard state and log start that the store has, or will have after the write in flight. */
 export class Persisted {
   #hardState: HardState
   #start: LogStart
-  /** The commit index that the next write must have, at least. */
+  /** The minimum commit index that must be persisted. */
   #commitOwed: LogIndex = INDEX_NONE
 
   constructor(hardState: HardState, start: LogStart) {
@@ -43,18 +43,21 @@ export class Persisted {
     this.#start = start
   }
 
-  /** A commit index alone is not worth a write: it goes with the next one, and a restart finds it again (R5), but with the help of those who know it (D-207). */
+  /** Whether a write is needed. A new commit index alone waits for the next write, since a restart relearns it from peers (D-207). */
   isBehind(term: Term, vote: NodeId, start: LogStart): boolean {
     const { term: writtenTerm, vote: writtenVote, commit } = this.#hardState
     return writtenTerm !== term || writtenVote !== vote || this.#start !== start || commit < this.#commitOwed
   }
 
-  /** That a change of the membership is committed is written by itself: when all have forgotten it, those that it has removed would be needed to find it again. */
+  /**
+   * Forces a write of this commit index. If all replicas forgot that the change is committed, they would need the removed voters to
+   * relearn it.
+   */
   changedMembership(index: LogIndex): void {
     this.#commitOwed = index
   }
 
-  /** Undefined when the store has it. */
+  /** Returns the hard state to write, or undefined if it is unchanged. */
   changedHardState(now: HardState): HardState | undefined {
     const before = this.#hardState
     assert(now.term >= before.term, 'the term never goes back')
@@ -65,7 +68,7 @@ export class Persisted {
     return now
   }
 
-  /** Undefined when the store has it. */
+  /** Returns the log start to write, or undefined if it is unchanged. */
   changedStart(now: LogStart): LogStart | undefined {
     if (this.#start === now) return undefined
     assert(now.index > this.#start.index, 'the start of the log never goes back')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Drives one group: hands the core's work to the write pipeline and to the peers, and applies what is committed.
+// Drives one Raft group: passes the core's output to the write pipeline and the peers, and applies committed entries.
 import { assert, must } from '#base/assert'
 import { errorOf } from '#base/error'
 import { Applier } from '../applier.ts'
@@ -42,15 +42,15 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   readonly #loads: EntryLoads
   readonly #conditions = new Conditions()
   readonly #requests: GroupRequests
-  /** Undefined on a node that has no others. */
+  /** Undefined on a standalone node. */
   readonly #peers: GroupPeers | undefined
   readonly #installation: Installation | undefined
   /** Undefined until the group is restored. */
   #core: RaftCore | undefined
   #inFlight: Ready | undefined
-  /** As last told to `onLeader`. */
+  /** The leader last reported to `onLeader`. */
   #knownLeader: NodeId = NODE_NONE
-  /** The term whose leadership the state machine was told of, or TERM_NONE. */
+  /** The term last reported to the state machine's `onLeader`, or TERM_NONE. */
   #announcedTerm: Term = TERM_NONE
   /** The start of the log in the store. */
   #durableStart: LogIndex = 0
@@ -119,7 +119,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return this.#core?.isDiverged ?? false
   }
 
-  /** A voter that is alone needs none, but it may be given company at any time. */
+  /** In a cluster even a sole voter is ticked, because members may be added at any time. */
   get needsTicks(): boolean {
     return this.#peers !== undefined || (this.#core?.needsTicks ?? false)
   }
@@ -166,7 +166,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     await transferTo(to, core, this.id, this.#conditions, this.#moved)
   }
 
-  /** Takes up where the log store and the state machine stand. What is committed above the state machine is applied from the log. */
+  /** Creates the core from the recovered log, and replays the committed entries above `applied`. */
   restore(recovered: RecoveredGroup, applied: LogIndex): void {
     assert(this.#core === undefined, 'a group is restored once')
     const { hardState, start, lastIndex, confEntries, hadTornTail = false } = recovered
@@ -191,7 +191,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#moved(core)
   }
 
-  /** A message of another node's driver of this group. */
+  /** Handles a message from this group's driver on another node. */
   onMessage(from: NodeId, message: PeerMessage): void {
     const core = this.#core
     const peers = this.#peers
@@ -213,7 +213,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#core?.gone(node)
   }
 
-  /** Gives everything that may leave now to the link. */
+  /** Sends all output that need not wait for a write. */
   emit(): void {
     const core = this.#restored()
     const peers = must(this.#peers, 'only a group with peers has output')
@@ -263,7 +263,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#conditions.look()
   }
 
-  /** Resolves when requests can be served: this replica leads, or has caught up with one that does. Rejects with stopping once it refuses. */
+  /** Resolves when this replica leads or has caught up with the leader. Rejects with stopping once the group is closed. */
   async serving(): Promise<void> {
     const core = this.#restored()
     const isKnown = (): boolean => this.leads || this.#requests.wayToLeader(core) !== undefined
@@ -277,25 +277,25 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   async compact(): Promise<void> {
     const core = this.#restored()
     const covered = await this.#machine.persist()
-    // A state machine that is applying may cover more than it has said.
+    // During an apply, the state machine may cover more than it has reported.
     const index = Math.min(covered, core.applied, (this.#machine.neededFrom ?? Number.POSITIVE_INFINITY) - 1)
     if (!core.compact(index)) return
     this.#options.schedule(this)
     await this.#conditions.until(() => this.#durableStart >= index)
   }
 
-  /** Takes no proposals and reads any more. */
+  /** Refuses all further proposals and reads. */
   refuse(): void {
     this.#requests.close()
     this.#conditions.look()
   }
 
-  /** Resolves when nothing of it is under way in the state machine or the log store. To be called when nothing new can arrive. */
+  /** Resolves when no apply or store read is in flight. Call it only once no new input can arrive. */
   quiet(): Promise<void> {
     return this.#conditions.until(() => this.#loads.isIdle && (this.#applier.isIdle || this.#applier.isHalted))
   }
 
-  /** Stands for election as soon as it may, without waiting for a leader to be missed. */
+  /** Campaigns as soon as all committed entries are applied, without waiting for an election timeout. */
   async stand(): Promise<void> {
     const core = this.#restored()
     await this.#conditions.until(() => core.applied >= core.commit || this.#requests.isClosed)
@@ -303,7 +303,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#touch(core)
   }
 
-  /** The group is removed on all nodes: whoever waits is told that nobody will know. Resolves when nothing of it is under way any more. To be called when nothing new can arrive. */
+  /**
+   * Shuts down a deleted group: pending requests fail with an unknown outcome. Resolves when nothing is in flight. Call it only once
+   * no new input can arrive.
+   */
   async abandon(): Promise<void> {
     this.refuse()
     this.#requests.abandon()
@@ -311,13 +314,13 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     await this.quiet()
   }
 
-  /** Lets another voter lead, if this replica does and it is done within so many ticks. */
+  /** If this replica leads, tries for `ticksMax` to transfer leadership to another voter. */
   async handOver(ticksMax: number): Promise<void> {
     if (this.#peers !== undefined)
       await handOver(this.#restored(), this.#options.node, this.#peers, ticksMax, this.#conditions, this.#moved)
   }
 
-  /** Resolves when everything accepted is durable, applied and answered; with other replicas, also when it was not within so many ticks. */
+  /** Resolves when all accepted requests are durable, applied and answered. In a cluster it also resolves after `ticksMax`. */
   settled(ticksMax: number): Promise<void> {
     const core = this.#restored()
     const peers = this.#peers
@@ -327,12 +330,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return this.#conditions.until(() => this.#applier.isIdle && ((isWritten() && this.#requests.owesNothing) || isOver()))
   }
 
-  /** The process is ending: nothing is taken, applied or answered any more. */
+  /** Stops applying and responding, because the process is exiting. */
   halt(): void {
     this.#applier.halt()
   }
 
-  /** Whoever waits for something to become true learns why it will not. */
+  /** Rejects all pending waits. */
   fail(reason: Error): void {
     this.#conditions.fail(reason)
   }
@@ -382,7 +385,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#touch(core)
   }
 
-  /** After anything that the core was told: sees to what has come of it. */
+  /** Acts on the core's new state. Must follow every input to the core. */
   #touch(core: RaftCore): void {
     if (this.#requests.hasWaiting) this.#requests.admitWaiting(core)
     if (core.hasReady() || core.hasEntriesAhead) this.#options.schedule(this)
@@ -401,7 +404,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#conditions.look()
   }
 
-  /** Whether this replica has applied what its leader had committed; false a tick later when the leader could not be asked. */
+  /** Waits until the leader's commit index is applied here. Returns false, one tick later, if the leader was unreachable. */
   async #hasCaughtUp(): Promise<boolean> {
     try {
       await this.readIndex()
@@ -426,7 +429,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     if (peers !== undefined || this.#requests.hasWaiting) this.#touch(core)
   }
 
-  /** Tells the state machine when leadership begins, and when it has ended. */
+  /** Notifies the state machine when leadership starts or ends. */
   #announce(core: RaftCore): void {
     if (this.#announcedTerm !== TERM_NONE && (core.role !== 'leader' || core.term !== this.#announcedTerm)) {
       this.#announcedTerm = TERM_NONE

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads entries of a log that its core has in memory no more, for replicas that are behind.
+// Reads entries that are no longer in memory from the log store, for lagging replicas.
 import { errorOf } from '#base/error'
 import { hasVote } from '../core/conf-change.ts'
 import type { EntryLoad, RaftCore } from '../core/raft-core.ts'
 import type { ReadLog } from '../log-store.ts'
 import type { GroupOptions } from './options.ts'
 
-/** Entries of one message to a learner. What clients write waits behind it, in the loops of both nodes and for the disk. */
+/** Entry bytes per message to a learner. Kept small, because client writes queue behind it on both nodes. */
 const PIECE_BYTES = 256 * 1024
 
 type LoadOptions = Pick<GroupOptions, 'id' | 'limits' | 'link' | 'onLoaded' | 'crash'>
@@ -18,7 +18,7 @@ export class EntryLoads {
   readonly #loaded: (core: RaftCore) => void
   #count = 0
 
-  /** `loaded` is told when a core has got what it asked for, unless the group is halted by then. */
+  /** `loaded` is called after the core has received the entries, unless the group has halted. */
   constructor(store: ReadLog, options: LoadOptions, applier: { readonly isHalted: boolean }, loaded: (core: RaftCore) => void) {
     this.#store = store
     this.#options = options
@@ -30,7 +30,7 @@ export class EntryLoads {
     return this.#count === 0
   }
 
-  /** A voter that is behind gets its entries at once, since the next failure may need it. A learner gets them at a pace. */
+  /** A lagging voter gets its entries at once, since the next failure may need it. A learner is throttled. */
   begin(core: RaftCore, { to, from, end }: EntryLoad): void {
     const { id, limits, link, onLoaded, crash } = this.#options
     const isPaced = link !== undefined && !hasVote(core.conf, to)
@@ -49,7 +49,7 @@ export class EntryLoads {
           }
           if (!isPaced) return send()
           link.pace({ to, bytes, senders: core.conf.voters.length, send })
-          // A group that is stopping waits for the store to be idle, not for the pace.
+          // A stopping group waits for the store read, but not for the throttle.
           if (!this.#applier.isHalted) this.#loaded(core)
         },
         (error: unknown) => crash(errorOf(error)),

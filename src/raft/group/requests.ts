@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is asked of one group: proposals, reads and changes of its members. Each is given to the core, handed to the leader or refused, and answered once.
+// Requests to one group: proposals, reads and membership changes. Each goes to the core, is forwarded to the leader or is refused, and
+// gets exactly one result.
 import { isPlatformError, type PlatformError } from '#base/error'
 import type { ConfChange } from '../core/conf-change.ts'
 import { type Entry, type LogIndex, NODE_NONE, type NodeId } from '../core/message.ts'
@@ -12,16 +13,15 @@ import { ReadWaiters } from '../waiting/read-waiters.ts'
 import { WaitingProposals } from '../waiting/waiting-proposals.ts'
 import { ANSWER_TIMEOUTS, type GroupOptions } from './options.ts'
 
-/** The driver of the group. */
 interface Driving {
   /** Undefined until the group is restored. */
   core(): RaftCore | undefined
-  /** The core was told something. */
+  /** Must follow every input to the core. */
   touch(core: RaftCore): void
 }
 
 export class GroupRequests implements Leading {
-  /** Undefined on a node that has no others. */
+  /** Undefined on a standalone node. */
   readonly peers: GroupPeers | undefined
   readonly #machine: StateMachine
   readonly #options: GroupOptions
@@ -55,7 +55,7 @@ export class GroupRequests implements Leading {
     return this.#isClosed
   }
 
-  /** Whether proposals wait until others are finished. */
+  /** Whether proposals are queued because the core is at its limits. */
   get hasWaiting(): boolean {
     return !this.#waiting.isEmpty
   }
@@ -99,7 +99,7 @@ export class GroupRequests implements Leading {
     })
   }
 
-  /** For a follower that has forwarded a command. */
+  /** Proposes a command that a follower has forwarded. */
   proposeFor(from: NodeId, data: Buffer): ReturnType<Leading['proposeFor']> {
     const core = this.#driver.core()
     if (core === undefined || this.#isClosed) return { kind: 'refused', reason: 'stopping' }
@@ -117,7 +117,7 @@ export class GroupRequests implements Leading {
     return outcome
   }
 
-  /** For a follower that wants to read. */
+  /** Serves a follower's ReadIndex request. */
   async readableFor(): Promise<LogIndex> {
     const core = this.#driver.core()
     if (core?.role !== 'leader') throw this.#refusal('notLeader')
@@ -130,7 +130,7 @@ export class GroupRequests implements Leading {
     return leader === NODE_NONE || leader === this.#options.node ? undefined : this.peers
   }
 
-  /** Gives the core the proposals that wait, as far as it has room. */
+  /** Submits queued proposals as far as the core's limits allow. */
   admitWaiting(core: RaftCore): void {
     this.#waiting.admit((data, waiter) => this.#take(core, data, waiter))
   }
@@ -148,30 +148,30 @@ export class GroupRequests implements Leading {
     this.#reads.applied(core.applied)
   }
 
-  /** A snapshot has taken the place of the entries up to `index`: nobody will know what became of their proposals. */
+  /** A snapshot replaced the entries up to `index`, so the outcome of their proposals is unknown. */
   settleBySnapshot(core: RaftCore, index: LogIndex): void {
     this.#proposals.abandon(0, index)
     this.#reads.applied(core.applied)
   }
 
-  /** Refuses what comes from now on. */
+  /** Refuses all further requests. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Tells whoever waits that nobody will know. */
+  /** Fails all pending requests; proposals get an unknown outcome. */
   abandon(): void {
     this.peers?.failAll()
     this.#proposals.abandon(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY)
     this.#reads.failAll(this.unavailable())
   }
 
-  /** Why a group that is closed, or not restored yet, takes nothing. */
+  /** The error for a request to a closed or not yet restored group. */
   unavailable(): PlatformError {
     return this.#refusal(this.#isClosed ? 'stopping' : 'notRestored')
   }
 
-  /** False when the group has too much unfinished; else the waiter is told what becomes of it. */
+  /** Returns false if the core is at its limits. Otherwise the waiter will get a result. */
   #take(core: RaftCore, data: Buffer, waiter: ProposalWaiter): boolean {
     const outcome = waiter.term === undefined || waiter.term === core.term ? core.propose(data) : NOT_LEADER
     if (outcome.kind === 'appended') {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the log of a group is: in the store of a lane, and of another one once it has moved (log-move.ts).
+// The lane whose store currently holds a group's log. It changes when the log moves (log-move.ts).
 import type { Entry, GroupId, LogIndex, Term } from '../core/message.ts'
 import type { Lane } from '../lane.ts'
 import type { EntryPiece, ReadLog } from '../log-store.ts'

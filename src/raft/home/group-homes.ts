@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// In which store the log of each group is. Of the stores that groups share, one keeps entries for as long as they are read, and the other gives their room back soon: what a state machine
-// has no use for is better off there.
+// Tracks which store holds each group's log. Of the two shared stores, 'retained' keeps entries while they are read, and 'durable'
+// reclaims disk space early, which suits entries that the state machine no longer needs.
 import { must } from '#base/assert'
 import type { Entry, GroupId, LogIndex } from '../core/message.ts'
 import type { GroupDriver } from '../group/driver.ts'
@@ -15,13 +15,13 @@ export interface GroupReader {
   readPieces(pieces: readonly EntryPiece[]): Promise<readonly Buffer[]>
 }
 
-/** By the names of their lanes. */
+/** The lane names of the shared stores. */
 export type SharedStore = 'durable' | 'retained'
 
 const SHARED: readonly string[] = ['durable', 'retained'] satisfies SharedStore[]
 
 export class GroupHomes {
-  /** Of the host: they come and go. */
+  /** The host's live list of lanes. */
   readonly #lanes: readonly Lane[]
   readonly #homes = new WeakMap<RaftGroup, GroupHome>()
 
@@ -33,7 +33,7 @@ export class GroupHomes {
     this.#homes.set(group, home)
   }
 
-  /** Reads the entries of a group wherever its log is at the time. */
+  /** Returns a reader that follows the group's log across moves. */
   reader(group: RaftGroup): GroupReader {
     const home = this.#homeOf(group)
     return {
@@ -42,7 +42,7 @@ export class GroupHomes {
     }
   }
 
-  /** Moves the log of a group that runs. Does nothing when it is there, or has a store of its own. Resolves when that is durable. */
+  /** Durably moves a running group's log. Does nothing if the log is already there or has a dedicated store. */
   async move(id: GroupId, to: SharedStore): Promise<void> {
     const from = this.#lanes.find(({ groups }) => groups.has(id))
     const target = this.#lanes.find(({ name }) => name === to)
@@ -51,14 +51,14 @@ export class GroupHomes {
     await moveLog(group, this.#homeOf(group), target)
   }
 
-  /** The lane that has the log of a group: it may have moved, in an earlier life, from the one that it began in. */
+  /** Finds the lane that has a group's log, which may have moved before the last restart. */
   async find(group: GroupDriver, begun: Lane): Promise<Lane> {
     const lane = await laneOf(group.id, begun, this.#lanes)
     this.#homeOf(group).lane = lane
     return lane
   }
 
-  /** Brings all groups that have not begun yet to the lanes that have their logs. */
+  /** Assigns all groups to the lanes that have their logs, before they start. */
   async findAll(): Promise<void> {
     for (const lane of this.#lanes)
       for (const [id, group] of [...lane.groups]) {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Moves the log of a group that runs from one store to another: of the log files of a node, some are kept for as long as their entries are read, and others give their room back soon.
-// A crash leaves the log in one of the stores, or the same log in both.
+// Moves a running group's log from one store to another. A crash leaves the log in one store, or identical copies in both.
 import { must } from '#base/assert'
 import type { Entry, GroupId } from '../core/message.ts'
 import type { GroupDriver } from '../group/driver.ts'
@@ -10,7 +9,7 @@ import type { GroupHome } from './group-home.ts'
 
 const READ_BYTES = 1024 * 1024
 
-/** What the state machine needs no more is left behind. Resolves when the move is durable. */
+/** Compacts first, so only entries that the state machine needs are copied. Resolves when the move is durable. */
 export async function moveLog(group: GroupDriver, home: GroupHome, to: Lane): Promise<void> {
   const from = home.lane
   if (from === to) return
@@ -33,7 +32,7 @@ async function copyOf(group: GroupId, { store }: Lane): Promise<GroupWrite> {
   return { group, entries, hardState, start }
 }
 
-/** Finds the log of a group that may have moved before this start. Of two copies, which are the same, the one in `given` stays. Nothing runs on them yet. */
+/** Finds the log of a group that is not yet running. If a crash left two copies, the one in `given` is kept. */
 export async function laneOf(group: GroupId, given: Lane, lanes: readonly Lane[]): Promise<Lane> {
   const other = lanes.find((lane) => lane !== given && lane.unclaimed.has(group))
   if (other === undefined || !given.unclaimed.has(group)) return other ?? given

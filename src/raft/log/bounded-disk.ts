@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A disk of which few files are open at a time, however many are in use: what is not being read or written is closed, the longest idle first, and opened again when it is
-// needed. A file with writes that are not synced stays open, and so does one whose name is gone.
+// A `Disk` that bounds its open file descriptors: idle files are closed in LRU order and reopened on demand. Files with unsynced
+// writes, and removed or renamed files, stay open.
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,12 +9,12 @@ import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 export class BoundedDisk implements Disk {
   readonly #disk: Disk
   readonly #idleMax: number
-  /** Those whose handle may be closed, the longest idle first. */
+  /** Files whose descriptor may be closed, least recently used first. */
   readonly #idle = new Set<BoundedFile>()
-  /** By path, those that are in use. */
+  /** All logically open files, by path. */
   readonly #files = new Map<string, Set<BoundedFile>>()
 
-  /** So many files that nothing is done with stay open. */
+  /** `idleMax`: how many idle files keep their descriptor. */
   constructor(disk: Disk, idleMax: number) {
     this.#disk = disk
     this.#idleMax = idleMax
@@ -91,7 +91,7 @@ export class BoundedDisk implements Disk {
 
 interface FileOwner {
   open(): Promise<DiskFile>
-  /** Nothing is being done with the file, and it may be closed. */
+  /** The file's descriptor may be closed. */
   idle(file: BoundedFile): void
   busy(file: BoundedFile): void
   closed(file: BoundedFile): void
@@ -100,13 +100,13 @@ interface FileOwner {
 class BoundedFile implements DiskFile {
   readonly path: string
   readonly #owner: FileOwner
-  /** Undefined while it rests. */
+  /** Undefined while the descriptor is closed. */
   #handle: Promise<DiskFile> | undefined
-  /** Of the handle before, that is being closed. */
+  /** The pending close of the previous descriptor. */
   #resting: Promise<void> = Promise.resolve()
   #users = 0
   #isDirty = false
-  /** Writes and truncations that were begun. */
+  /** Number of writes and truncations started. */
   #changes = 0
   #staysOpen = false
   #isClosed = false
@@ -133,7 +133,7 @@ class BoundedFile implements DiskFile {
     return this.#change((file) => file.write(offset, buffers))
   }
 
-  /** A write that is under way meanwhile is not covered, so the file stays open unless this was the only thing done with it. */
+  /** A concurrent write is not covered, so the file counts as clean only if nothing else used it meanwhile. */
   sync(): Promise<void> {
     const changes = this.#changes
     return this.#use(async (file) => {
@@ -155,13 +155,13 @@ class BoundedFile implements DiskFile {
     await (await handle)?.close()
   }
 
-  /** From now on the file can't be opened again by its name. */
+  /** Keeps the descriptor open, because the path is about to become invalid. */
   async keepOpen(): Promise<void> {
     this.#staysOpen = true
     await this.#use(async () => undefined)
   }
 
-  /** Closes the handle, with which nothing is being done. What fails has no effect on what was synced. */
+  /** Closes the idle descriptor. A failure is ignored, since all data is synced. */
   rest(): void {
     const handle = this.#handle
     this.#handle = undefined

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps the messages that other nodes send from taking the last room on the disk. To remove messages is to write, and so is to start: a node that they had filled to the last
-// byte could do neither. Says at once whether so many bytes may still be stored, from the last look at the disk and what was taken since.
+// Stops messages from other nodes from using the last free disk space, which the node needs to delete messages and to start. Decides
+// synchronously, from the last measurement and the bytes admitted since.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { diskLimits, STORED_GROWTH } from '#base/disk-limits'
@@ -8,7 +8,7 @@ import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 
-/** The disk is looked at when something is to be stored and the last look is as old as this. */
+/** A request triggers a new measurement when the last one is this old. */
 const LOOK_MS = 100
 
 export class DiskReserve implements Component {
@@ -19,7 +19,10 @@ export class DiskReserve implements Component {
   #freeBytes = Number.POSITIVE_INFINITY
   #newWaitsBelow = 0
   #copiesWaitBelow = 0
-  /** Room that was given away since the last look began, and between the two looks before: what is taken reaches the disk a little later. */
+  /**
+   * Bytes admitted since the last measurement started, and in the interval before it. Both count, because admitted data reaches the
+   * disk late.
+   */
   #recentBytes = 0
   #earlierBytes = 0
   #lookedMs = 0
@@ -44,12 +47,15 @@ export class DiskReserve implements Component {
     this.#freeMinBytes = limits.diskFreeMin
   }
 
-  /** Whether the leader of a log may append a batch of so many bytes. They are counted when it may. */
+  /** Reserves space for a batch that a leader appends. Returns false if there is too little. */
   takesNew(bytes: number): boolean {
     return this.#takes(bytes, this.#newWaitsBelow)
   }
 
-  /** Whether a follower may store so many bytes of batches. It goes further than a leader, so that it can follow one with the same disk. */
+  /**
+   * Reserves space for replicated batches. The threshold is lower than a leader's, so a follower can keep up with a leader on an equal
+   * disk.
+   */
   takesCopies(bytes: number): boolean {
     return this.#takes(bytes, this.#copiesWaitBelow)
   }
@@ -70,7 +76,7 @@ export class DiskReserve implements Component {
       this.#newWaitsBelow = appendsWaitBelow
       this.#copiesWaitBelow = copiesWaitBelow
     } catch (error) {
-      // Not to know is no reason to stop: a write that finds no room waits by itself.
+      // Keep the old measurement: a write that hits a full disk retries by itself.
       if (!isPlatformError(error)) throw error
     }
     this.#earlierBytes = beforeBytes

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A disk on which a write that finds no room is tried again until there is some. Nothing is acknowledged meanwhile, and a write that is done again puts the same bytes in the same place, so nothing is
-// lost and nobody has to end the process for a disk that somebody else has filled. A sync that fails is not tried again: what it has left is unknown (R48).
+// A `Disk` that retries writes until a full disk has space again. Nothing is acknowledged meanwhile and a retry is idempotent, so the
+// process need not exit. A failed fsync is never retried, because it leaves the file in an unknown state.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -9,7 +9,7 @@ import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 
 const AGAIN_MS = 250
 
-/** Told of each write that found no room. May free some: the write is tried again when it is done. */
+/** Called after each write that hit a full disk. It may free space; the retry waits for it. */
 export type OnFull = () => Promise<void>
 
 export class PatientDisk implements Disk {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pauses writes to the key-value store while the disk is nearly full. A write that does meet a full disk costs a reopening of RocksDB, and the space
-// that is kept free here is what that takes. Writes wait in their order; reads go on.
+// Pauses writes to the key-value store while the disk is nearly full. A write that does hit a full disk forces RocksDB to reopen,
+// which needs the space kept free here. Paused writes keep their order, and reads continue.
 import { metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError } from '#base/error'
 import { sleep } from '#base/pace/sleep'
@@ -10,7 +10,7 @@ import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } fro
 import type { OnFull } from './patient-disk.ts'
 
 const AGAIN_MS = 250
-/** The disk is looked at after so many bytes, or so much time, whichever comes first. */
+/** Free space is checked after this many bytes or this much time, whichever comes first. */
 const UNSEEN_BYTES_MAX = 256 * 1024
 const UNSEEN_MS_MAX = 50
 
@@ -28,7 +28,7 @@ export class PatientKv implements Kv {
   #unseenBytes = 0
   #seenMs = Number.NEGATIVE_INFINITY
   #isLooking = false
-  /** While the disk is full. */
+  /** Paused writes. Undefined while the disk has space. */
   #waiting: Waiting[] | undefined
 
   constructor(kv: Kv, disk: Pick<Disk, 'space'>, clock: Pick<Clock, 'after' | 'monotonic'>, onFull: OnFull) {
@@ -97,7 +97,7 @@ export class PatientKv implements Kv {
   async #isFull(): Promise<boolean> {
     try {
       const { freeBytes, sizeBytes } = await this.#disk.space()
-      // The removal of messages, which makes room, is a write too.
+      // The threshold is low, because deleting messages to free space is a write too.
       return freeBytes < metadataWaitsBelow(sizeBytes)
     } catch (error) {
       // The write itself will find out.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Room that nobody else can take. While the disk is not ample, a file holds some of it; it is given up when somebody has filled the disk, so that the logs of the metadata can be written, room can be made, and a
-// node that starts on a full disk can open its stores. It comes back when there is room.
+// A ballast file that reserves disk space once free space gets low. It is deleted when the disk fills up, so that the node can still
+// write metadata, delete messages and open its stores. It is recreated when space returns.
 import type { Component } from '#base/component'
 import { diskLimits, metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
@@ -12,10 +12,10 @@ import type { Logger } from '#base/port/logger'
 
 const NAME = 'spare'
 const CHECK_MS = 1_000
-/** Nobody fills a disk between two checks that has so many times the free space at which publishers wait. */
+/** No ballast is needed above this multiple of the backpressure threshold: so much cannot fill between two checks. */
 const AMPLE = 8
 const PIECE_BYTES = 1024 * 1024
-/** Not zeros: some file systems keep those nowhere. */
+/** Not zero, since some file systems store zeros sparsely. */
 const FILLING = 0xa5
 
 export interface SparePorts {
@@ -48,13 +48,13 @@ export class SpareFile implements Component {
   }
 
   warnings(): readonly string[] {
-    return this.#isFull ? ['the disk is full: what must be written waits until there is room; free space, or enlarge the disk'] : []
+    return this.#isFull ? ['the disk is full: writes are paused; free some space or enlarge the disk'] : []
   }
 
-  /** A write has found no room: gives up the file. */
+  /** Deletes the file after a write hit a full disk. */
   async onFull(): Promise<void> {
     if (!this.#isFull)
-      this.#ports.logger.log('error', 'the disk is full: writes wait until there is room', { path: this.#ports.disk.fullPath('') })
+      this.#ports.logger.log('error', 'the disk is full: writes are paused until space is freed', { path: this.#ports.disk.fullPath('') })
     this.#isFull = true
     await giveUp(this.#ports.disk)
   }
@@ -73,13 +73,13 @@ export class SpareFile implements Component {
       const { spareBytes, publishersWaitBelow } = diskLimits(sizeBytes, Number.POSITIVE_INFINITY)
       if (freeBytes < spareBytes) await giveUp(disk)
       if (freeBytes < publishersWaitBelow + 2 * spareBytes) return
-      if (this.#isFull) logger.log('info', 'the disk has room again', { free: freeBytes })
+      if (this.#isFull) logger.log('info', 'the disk has free space again', { free: freeBytes })
       this.#isFull = false
       if (freeBytes < AMPLE * publishersWaitBelow && !(await disk.exists(NAME))) await this.#fill(spareBytes)
     } catch (error) {
-      // It is a help, and nothing rests on it.
+      // The ballast is best effort.
       if (!isPlatformError(error)) throw error
-      logger.log('debug', `the spare file could not be looked after: ${messageOf(error)}`)
+      logger.log('debug', `the spare file could not be maintained: ${messageOf(error)}`)
     }
   }
 
@@ -99,7 +99,7 @@ export class SpareFile implements Component {
   }
 }
 
-/** Before anything is opened: resolves when the disk has the room that a start takes. `onWaiting` is told what it waits for, again and again. */
+/** Resolves when the disk has enough space to start the node. Meanwhile `onWaiting` is called periodically with the reason. */
 export async function roomToStart({ disk, clock }: Pick<SparePorts, 'disk' | 'clock'>, onWaiting: (reason: string) => void): Promise<void> {
   for (;;) {
     const { freeBytes, sizeBytes } = await disk.space()
@@ -107,13 +107,13 @@ export async function roomToStart({ disk, clock }: Pick<SparePorts, 'disk' | 'cl
     if (freeBytes >= needed) return
     if (await giveUp(disk)) continue
     onWaiting(
-      `the disk of ${disk.fullPath('')} is full: ${freeBytes} bytes are free, and a start takes ${needed}. The node starts as soon as there is room`,
+      `the disk of ${disk.fullPath('')} is full: ${freeBytes} bytes are free, and starting needs ${needed}. The node starts as soon as space is freed`,
     )
     await sleep(clock, CHECK_MS)
   }
 }
 
-/** False when there was none. */
+/** Returns false if the file did not exist. */
 async function giveUp(disk: Disk): Promise<boolean> {
   try {
     await disk.remove(NAME)

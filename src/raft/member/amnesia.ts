@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What becomes of a node that has lost log which it had acknowledged (R25, R46): it ends, and a file beside its data keeps it from coming back under
-// its name after a restart, when those who could tell it may be out of reach.
+// Handles the loss of acknowledged entries on this node. The process exits, and a marker file stops it from restarting under the same
+// id, because the peers that could detect the loss may be unreachable by then.
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
@@ -11,7 +11,7 @@ import type { GroupId, Message, NodeId } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
 import type { Rejection } from '../core/validation.ts'
 
-/** Its being there is what counts; what is in it is for the reader. */
+/** Only the file's existence matters. Its content is for the operator. */
 const FILE = 'lost-log'
 
 interface Replica {
@@ -22,7 +22,7 @@ interface Replica {
   readonly crash: (reason: Error) => void
 }
 
-/** Steps the core and reports a rejected message. Ends the process when the message shows that this node has lost entries. Whether the replica goes on. */
+/** Steps the core and reports a rejected message. Crashes the node and returns false if the message proves that it lost entries. */
 export function stepOrEnd(core: RaftCore, message: Message, { id, node, onRejected, crash }: Replica): boolean {
   try {
     const rejection = core.step(message)
@@ -41,14 +41,14 @@ export function stepOrEnd(core: RaftCore, message: Message, { id, node, onReject
 
 export const isLoss = (reason: Error): boolean => reason.cause instanceof LogLost
 
-/** Rejects with dataDamaged when a process before this one has found that its log is lost. */
+/** Rejects with dataDamaged if an earlier process recorded a loss. */
 export async function refuseLostLog(disk: Disk, node: NodeId): Promise<void> {
   if (!(await disk.exists(FILE))) return
   const text = `${disk.fullPath(FILE)} tells that this node has lost log which it had acknowledged. ${remedyFor(node)}`
   throw new PlatformError(ERROR_CODES.dataDamaged, text)
 }
 
-/** Never rejects: a node that cannot write it down ends all the same. */
+/** Never rejects: the node exits even if the marker cannot be written. */
 export async function recordLoss(disk: Disk, logger: Logger, reason: Error): Promise<void> {
   try {
     if (await disk.exists(FILE)) return
@@ -58,7 +58,7 @@ export async function recordLoss(disk: Disk, logger: Logger, reason: Error): Pro
     await file.close()
     await disk.syncDirectory('')
   } catch (error) {
-    logger.log('error', 'cannot write down that log was lost', { reason: messageOf(error) })
+    logger.log('error', 'cannot record the loss of log entries', { reason: messageOf(error) })
   }
 }
 

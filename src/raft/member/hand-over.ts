@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A leader that stops lets another voter lead, so that nobody has to miss it first.
+// Awaitable leadership transfers, which spare the group an election timeout.
 import { ERROR_CODES } from '#base/error-code'
 import type { GroupId, NodeId } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
@@ -7,11 +7,13 @@ import { groupError, groupRefusal } from '../refusal.ts'
 import type { Conditions } from '../waiting/conditions.ts'
 
 export interface Ticks {
-  /** So far. */
   readonly now: number
 }
 
-/** Resolves when the replica leads no more, or after so many ticks. Does nothing when it does not lead, or nobody else may. `touch` is called when there is something to send. */
+/**
+ * Transfers leadership to any eligible voter. Resolves when this replica no longer leads, or after `ticksMax`. `touch` is called when
+ * the core has output.
+ */
 export async function handOver(
   core: RaftCore,
   node: NodeId,
@@ -28,7 +30,7 @@ export async function handOver(
   await conditions.until(() => core.role !== 'leader' || ticks.now >= end)
 }
 
-/** Resolves when the replica leads no more. Rejects with notLeader, invalid or outcomeUnknown. */
+/** Resolves when this replica no longer leads. Rejects with notLeader, invalid or outcomeUnknown. */
 export async function transferTo(
   to: NodeId,
   core: RaftCore,
@@ -38,7 +40,7 @@ export async function transferTo(
 ): Promise<void> {
   if (core.role !== 'leader') throw groupRefusal(group, 'notLeader')
   if (core.transfer(to) === 'refused')
-    throw groupError(group, ERROR_CODES.invalid, `cannot be led by node ${to}: it is no other voter of the group`)
+    throw groupError(group, ERROR_CODES.invalid, `cannot be led by node ${to}: it is not another voter of the group`)
   touch(core)
   await conditions.until(() => core.role !== 'leader' || !core.isTransferring)
   if (core.role === 'leader')

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which replicas of a group have all that its state machines keep, and which have the newest of it only. The leader decides, one replica at a time.
+// Decides which replicas of a group are full and which keep only recent records. The leader changes one replica at a time.
 import type { ConfState, GroupId, NodeId } from '../core/message.ts'
 
-/** 'filling': it gets what it lacks, and does not count as whole before it has all. */
+/** 'whole': a full replica. 'newest': keeps only recent records. 'filling': is backfilling older records, and not yet full. */
 export type ReplicaHolding = 'whole' | 'newest' | 'filling'
 
-/** What the state machines of the groups that are led here know of their replicas. */
+/** The replica modes, as stored in the state machines of the groups that this node leads. */
 export interface ReplicaHoldings {
-  /** False while some member would not understand it: then all replicas are whole. */
+  /** False while some member's version lacks partial replicas. All replicas are full then. */
   readonly areKnown: () => boolean
   readonly of: (group: GroupId, node: NodeId) => ReplicaHolding
   /** Resolves when it is committed, and applied here. */
@@ -17,14 +17,14 @@ export interface ReplicaHoldings {
 export const ALL_WHOLE: ReplicaHoldings = Object.freeze({ areKnown: () => false, of: () => 'whole', set: async () => {} })
 
 export interface HoldingTarget {
-  /** They are to be whole; those that vote are among them. */
+  /** Nodes that should be full replicas, including all voters. */
   readonly keepers: readonly NodeId[]
-  /** For them the newest is enough. */
+  /** Nodes that need only recent records. */
   readonly others: readonly NodeId[]
   readonly holdingOf: (node: NodeId) => ReplicaHolding
-  /** Whether a replica is there, has caught up and is whole. */
+  /** Whether a replica is reachable, caught up and full. */
   readonly isReady: (node: NodeId) => boolean
-  /** Whether a replica has not been needed for so long that it may let go of what it has. */
+  /** Whether a replica has been surplus for long enough to drop its older records. */
   readonly isSpare: (node: NodeId) => boolean
 }
 
@@ -33,13 +33,13 @@ export interface HoldingStep {
   readonly holding: 'newest' | 'filling'
 }
 
-/** The next step on the way there; undefined when there is none now. Nothing is let go of before all who are to keep it have it. */
+/** The next mode change towards the target, if any. No replica drops records before all intended full replicas have them. */
 export function holdingTowards({ voters, learners, outgoing }: ConfState, target: HoldingTarget): HoldingStep | undefined {
   const { keepers, others, holdingOf, isReady, isSpare } = target
   if (outgoing.length > 0) return undefined
   const lacking = keepers.find((node) => holdingOf(node) === 'newest')
   if (lacking !== undefined) return { node: lacking, holding: 'filling' }
-  // One that is new begins without what it would have to let go of again.
+  // A new replica starts as partial, instead of receiving records that it would drop again.
   const stranger = others.find((node) => !voters.includes(node) && !learners.includes(node) && holdingOf(node) !== 'newest')
   if (stranger !== undefined) return { node: stranger, holding: 'newest' }
   if (!keepers.every(isReady)) return undefined

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sees to it that the voters share the work of leading. Each group has a voter that should lead it, by its id, so that nobody has to be asked; whoever leads in its place hands over.
-// A node that is not to lead gives all of it away.
+// Balances leadership across voters. Each group has a preferred leader derived from its id, so no coordination is needed: any other
+// leader transfers to it. A node that may not lead transfers all its groups.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
@@ -8,20 +8,20 @@ import type { Ports } from '#base/port/ports'
 import type { GroupId, NodeId } from '../core/message.ts'
 import type { GroupStatus, RaftGroup } from '../raft-group.ts'
 
-/** One group at a time, so that what is published waits for one log at most. */
+/** Transfers run one at a time, so publishers wait for at most one log. */
 const ROUND_MS = 2_000
-/** Of so many groups that are led here one moves in a round: thousands of partitions are spread in a minute or two. */
+/** One transfer per round for this many led groups, which balances thousands of partitions within a minute or two. */
 const GROUPS_OF_MOVE = 32
-/** A new leader stays for so long: after an election the others may still be busy catching up, and an operator may have chosen it. */
+/** A new leader keeps the group this long: followers may still be catching up, or an operator may have chosen it. */
 const STAY_MS = 60_000
-/** The voter that should lead takes over when it has had that place, and has kept up with the log, for so long. */
+/** How long a voter must have been preferred and in sync before it gets the group. */
 const STEADY_MS = 10_000
 
-/** Who is to lead what. */
+/** The policy that picks preferred leaders. */
 export interface LeaderPlaces {
-  /** The best first. Nodes that do not vote in the group are passed over. */
+  /** Candidates in order of preference. Non-voters are skipped. */
   orderOf(group: GroupStatus): readonly NodeId[]
-  /** False for a node that is drained, or has no room. */
+  /** False for a node that is drained or short of disk space. */
   mayLead(node: NodeId): boolean
 }
 
@@ -30,20 +30,20 @@ const IN_TURN: LeaderPlaces = {
   mayLead: () => true,
 }
 
-/** The nodes in ascending order, beginning with another one for each group. */
+/** The nodes in ascending order, rotated by the group id. */
 export function inTurn(nodes: readonly NodeId[], group: GroupId): readonly NodeId[] {
   const ascending = [...nodes].sort((a, b) => a - b)
   const first = group % Math.max(1, ascending.length)
   return [...ascending.slice(first), ...ascending.slice(0, first)]
 }
 
-/** Of a group that is led here. */
+/** Balancing state of a group that this node leads. */
 interface Lead {
-  /** The voter that should lead, when that was last known. */
+  /** The preferred leader in the last round. */
   heir: NodeId | undefined
-  /** No hand-over before this time, unless this node is not to lead. */
+  /** The earliest time for a transfer, unless this node may not lead. */
   dueMs: number
-  /** No hand-over at all before this time: the last one has failed, and proposals have waited for it. */
+  /** The earliest time for any transfer after a failed one, which stalled proposals. */
   retryMs: number
 }
 
@@ -56,7 +56,7 @@ export class LeaderSpread implements Component {
   readonly #places: LeaderPlaces
   readonly #rounds: Rounds
 
-  /** `groups` are those of now: logs come and go. */
+  /** `groups` is read every round, because logs are added and removed. */
   constructor(ports: Pick<Ports, 'clock' | 'logger'>, node: NodeId, groups: () => readonly RaftGroup[], places = IN_TURN) {
     this.#ports = ports
     this.#node = node
@@ -92,12 +92,12 @@ export class LeaderSpread implements Component {
       } catch (error) {
         if (!isPlatformError(error)) throw error
         lead.retryMs = clock.monotonic() + STEADY_MS
-        logger.log('debug', 'a group stays with its leader', { group: group.id, reason: messageOf(error) })
+        logger.log('debug', 'leadership transfer failed', { group: group.id, reason: messageOf(error) })
       }
     }
   }
 
-  /** Brings `lead` up to date. Returns the voter that is to take over now, if there is one. */
+  /** Updates `lead`, and returns the voter to transfer to now, if any. */
   #heirDue(status: GroupStatus, lead: Lead, isLeaving: boolean): NodeId | undefined {
     const { conf, absent } = status
     if (conf.outgoing.length > 0) return undefined
@@ -106,7 +106,7 @@ export class LeaderSpread implements Component {
     const able = order.filter((node) => this.#places.mayLead(node))
     const heir = (isLeaving ? able.find((node) => !absent.includes(node)) : undefined) ?? able[0] ?? order[0]
     if (heir === undefined) return undefined
-    // The places have changed, as when a node has joined: whatever made this node the leader is no reason to stay.
+    // The preference changed, for example because a node joined, so the minimum tenure no longer applies.
     if (lead.heir !== undefined && lead.heir !== heir) lead.dueMs = nowMs + STEADY_MS
     lead.heir = heir
     if (absent.includes(heir)) lead.dueMs = Math.max(lead.dueMs, nowMs + STEADY_MS)

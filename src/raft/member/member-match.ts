@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sees to the members of groups that no operator changes: the leader of each brings in who is missing, lets go who has left, and gives votes to those who are to have them.
+// Reconciles the membership of automatically managed groups with their placement. Each group's leader adds missing replicas, removes
+// departed ones, and promotes or demotes voters.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
@@ -10,18 +11,18 @@ import type { RaftGroup } from '../raft-group.ts'
 import { ALL_WHOLE, holdingTowards, type ReplicaHolding, type ReplicaHoldings } from './holding-match.ts'
 
 const ROUND_MS = 1_000
-/** Groups that are changed at a time: their writes share fsyncs. */
+/** Groups changed concurrently, so that their writes share fsyncs. */
 const CHANGES_MAX = 16
 
-/** Who is to have a group. */
+/** The desired replicas of a group. */
 export interface GroupPlaces {
-  /** Those who may vote, the best first. */
+  /** Eligible voters, in order of preference. */
   readonly candidates: readonly NodeId[]
-  /** So many of them are to vote. */
+  /** The desired number of voters. */
   readonly votesMax: number
-  /** Those who are to have a replica in any case. */
+  /** Nodes that need a replica even if they do not vote. */
   readonly followers: readonly NodeId[]
-  /** Those who are to have all that the state machines keep, and those for whom the newest is enough. Without these lists all have everything. */
+  /** Nodes that should keep all records, and those that need only recent ones. Without these lists every replica is full. */
   readonly keepers?: readonly NodeId[]
   readonly others?: readonly NodeId[]
   /** The nodes in `others` that will never be needed as full replicas, and so get no grace period. */
@@ -30,16 +31,16 @@ export interface GroupPlaces {
 
 export interface MatchTarget extends GroupPlaces {
   readonly leader: NodeId
-  /** Whether a replica is there, has caught up, and has all that the state machines keep. */
+  /** Whether a replica is reachable, caught up and full. */
   readonly isReady: (node: NodeId) => boolean
 }
 
 export interface MemberMatchOptions {
   readonly groups: () => readonly RaftGroup[]
-  /** Undefined while it is not known who belongs to the cluster. */
+  /** Undefined while the cluster's membership is unknown. */
   readonly placesOf: (group: GroupId) => GroupPlaces | undefined
   readonly holdings?: ReplicaHoldings
-  /** A replica that is whole, and need not be, stays so for this time. */
+  /** The grace period before a surplus full replica becomes partial. */
   readonly spareAfterMs?: number | undefined
 }
 
@@ -50,11 +51,11 @@ export class MemberMatch implements Component {
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
   readonly #options: MemberMatchOptions
   readonly #holdings: ReplicaHoldings
-  /** What was committed in the round before, of groups that are led here. */
+  /** The previous round's commit index of each group that this node leads. */
   #committed = new Map<GroupId, LogIndex>()
-  /** Since when replicas are whole that need not be: by group and node. */
+  /** Since when each replica has been surplus, by group and node. */
   #spareSinceMs = new Map<string, number>()
-  /** What was proposed last may be anywhere up to this entry: before that is applied, nobody knows how the group stands. */
+  /** After a change with an unknown outcome: the index that must be applied before the group's state is known again. */
   readonly #unsettled = new Map<GroupId, LogIndex>()
   readonly #rounds: Rounds
 
@@ -83,7 +84,7 @@ export class MemberMatch implements Component {
         continue
       }
       const { id, commit } = group.status()
-      // Who has all of a second ago keeps up, however much is written.
+      // A replica counts as in sync if it has the previous round's commit index, whatever the write rate.
       committed.set(id, this.#committed.get(id) ?? commit)
       this.#noteSpare(group, spareSinceMs)
       changing.push(group)
@@ -103,7 +104,7 @@ export class MemberMatch implements Component {
     }
   }
 
-  /** One step, decided and proposed in one turn: nothing else that this replica has proposed is open. */
+  /** Decides and proposes one step synchronously, while no earlier step is pending. */
   async #change(group: RaftGroup): Promise<void> {
     const { id, applied, conf, leader } = group.status()
     const places = this.#options.placesOf(id)
@@ -127,22 +128,23 @@ export class MemberMatch implements Component {
         this.#ports.logger.log('info', TOLD[step.holding], { group: id, node: step.node })
       }
     } catch (error) {
-      // Another change is under way, or another node leads by now: the next round looks again.
+      // Another change is pending, or leadership has moved. The next round retries.
       if (!isPlatformError(error)) throw error
       this.#unsettled.set(id, group.status().lastIndex)
-      this.#ports.logger.log('debug', 'the members of a group stay for now', { group: id, reason: messageOf(error) })
+      this.#ports.logger.log('debug', 'membership change postponed', { group: id, reason: messageOf(error) })
     }
   }
 }
 
 const TOLD = Object.freeze({
-  newest: 'a replica lets go of the older records: enough others have them',
-  filling: 'a replica is to get the older records, so that it may vote',
+  newest: 'a replica drops its older records: enough full replicas exist',
+  filling: 'a replica backfills older records, so that it may vote',
 })
 
 /**
- * The next step on the way there. Who is new learns first, and votes once it has caught up. Votes are taken away only while those that remain can decide without them. The leader keeps its vote
- * until another one leads, and a voter that is to go until there is one in its place.
+ * The next membership change towards the target. New replicas join as learners and are promoted once caught up. Voters are removed
+ * only if the remaining ones form a live quorum. The leader keeps its vote while it leads, and a departing voter until it has a
+ * replacement.
  */
 export function changeTowards(conf: ConfState, { candidates, votesMax, followers, leader, isReady }: MatchTarget): ConfChange {
   if (candidates.length === 0 || conf.outgoing.length > 0) return []
@@ -153,18 +155,18 @@ export function changeTowards(conf: ConfState, { candidates, votesMax, followers
   if (missing.length > 0) return operations('addLearner', missing)
   const staying = conf.voters.filter((node) => candidates.includes(node))
   const heirs = conf.learners.filter((node) => candidates.includes(node) && isReady(node))
-  // The first of those who are wanted is to lead: it votes also while a leader that is to go takes up a place.
+  // The preferred leader ranks second, so it gets a vote even while a departing leader holds one.
   const rank = (node: NodeId): number => (node === leader ? 0 : node === wanted[0] ? 1 : wanted.includes(node) ? 2 : isReady(node) ? 3 : 4)
   const lasting = [...staying, ...heirs].sort((a, b) => rank(a) - rank(b)).slice(0, votes)
   const leaving = conf.voters.filter((node) => !candidates.includes(node) && isReady(node))
   let next = [...lasting, ...leaving].slice(0, votes)
-  // Of two voters either one stops the other, so the second comes with the third.
+  // Two voters tolerate no failure, so the second is promoted together with the third.
   if (next.length === 2 && staying.length === 1 && votes > 2) next = staying
   const added = operations(
     'addVoter',
     next.filter((node) => !conf.voters.includes(node)),
   )
-  // Somebody must remain who knows what was committed: the last old voter goes when the new ones have a vote.
+  // One old voter must remain until the new ones can vote, to carry the committed entries over.
   if (staying.length === 0 || next.filter(isReady).length <= next.length / 2) return added
   const demoted = conf.voters.filter((node) => members.includes(node) && !next.includes(node))
   const gone = [...conf.voters, ...conf.learners].filter((node) => !members.includes(node) && !next.includes(node))

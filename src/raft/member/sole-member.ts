@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes a copied log that of a cluster of its own: one node is the only member of all groups, whoever belonged to them before. For logs that no node uses.
+// Offline rewriting of a copied log, so that one node becomes the only member of all its groups. Used by restore and recovery.
 import { assert, must } from '#base/assert'
 import { type ConfChange, changedConf, encodeConfChange, isJoint, LEAVE_JOINT, membersOf } from '../core/conf-change.ts'
 import { Membership } from '../core/membership.ts'
 import { CONF_NONE, type ConfState, type Entry, type GroupId, type LogIndex, NODE_NONE, type NodeId } from '../core/message.ts'
 import type { GroupWrite, LogStore, RecoveredGroup } from '../log-store.ts'
 
-/** Opens the store and closes it. What other members had not confirmed is committed, too: nobody else will. Rejects as `LogStore.open` and `write` do. */
+/** Opens, rewrites and closes the store. Uncommitted entries become committed. Rejects like `LogStore.open` and `write`. */
 export async function makeSoleMember(store: LogStore, node: NodeId): Promise<void> {
   const writes = (await store.open()).flatMap((recovered) => takeOver(recovered, node))
   if (writes.length > 0) await store.write(writes, { sync: true })
@@ -14,8 +14,8 @@ export async function makeSoleMember(store: LogStore, node: NodeId): Promise<voi
 }
 
 /**
- * Gives states that have come without their logs an empty log each, with this node as the only member. `applied`: the index that the state of each group has come to. It is
- * above 0, so a member that joins later is sent the state. Opens the store, which must have none of these groups, and closes it.
+ * Creates an empty single-member log for each state that was restored without one. `applied` holds each state's index, which must be
+ * above 0 so that later members get a snapshot. Opens and closes the store, which must not contain these groups.
  */
 export async function beginLogs(store: LogStore, node: NodeId, applied: ReadonlyMap<GroupId, LogIndex>): Promise<void> {
   const term = 1
@@ -41,7 +41,7 @@ function takeOver({ group, hardState, start, lastIndex, confEntries }: Recovered
   return [{ group, entries, hardState: { term, vote: NODE_NONE, commit: lastIndex + entries.length } }]
 }
 
-/** One step at a time: none of them needs the consent of others. */
+/** Single-node changes only, so that no joint configuration arises. */
 function nextChange(conf: ConfState, node: NodeId): ConfChange | undefined {
   if (isJoint(conf)) return LEAVE_JOINT
   if (!conf.voters.includes(node)) return [{ kind: 'addVoter', node }]

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Spreads over time the old entries and snapshots that this node sends to learners, so that a node which joins leaves processor, disk and network to the clients. All groups
-// share the pace for one learner. What is written meanwhile comes on top, or a learner might never reach the end of a busy log. The pace follows how busy this node is: a timer that
-// fires late has waited for the loop or for a core, and so have the clients.
+// Throttles the old entries and snapshots sent to learners, so that a joining node leaves CPU, disk and network to clients. All groups
+// share one rate per learner. Bytes written meanwhile are added as credit, or a learner might never catch up with a busy log. The rate
+// adapts to load, measured by how late timers fire.
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '../core/message.ts'
 
-/** For one learner, from all nodes together. */
+/** Per learner, summed over all senders. */
 const BYTES_PER_MS_MAX = (32 * 1024 * 1024) / 1000
 const BYTES_PER_MS_MIN = BYTES_PER_MS_MAX / 8
-/** Timers of an idle loop are up to a millisecond late, and another one for being rounded. */
+/** Even on an idle event loop, timers are up to two milliseconds late. */
 const LATE_MS = 3
-/** The pace is halved by a late timer and grows by this factor with any other: it holds where one in eight is late. */
+/** A late timer halves the rate, and any other multiplies it by this. The rate is stable when one timer in eight is late. */
 const GROWTH = 1.1
-/** Bounds the burst after a learner has taken nothing for a while. */
+/** Bounds the burst after a learner has been stalled. */
 const EXTRA_BYTES_MAX = 8 * 1024 * 1024
 
 export interface CatchUpPiece {
@@ -21,14 +21,14 @@ export interface CatchUpPiece {
   /** Nodes that may be sending to that learner too, this one included. */
   readonly senders: number
   readonly send: () => void
-  /** Called in place of `send` when the pace has stopped. */
+  /** Called instead of `send` once the throttle has stopped. */
   readonly drop?: () => void
 }
 
-/** Of a learner that was sent a piece a moment ago. */
+/** The queue of a learner that is catching up. */
 interface Line {
   readonly waiting: CatchUpPiece[]
-  /** Written here since the line began, and not yet made up for. */
+  /** Credit from local writes since the queue was created. */
   extraBytes: number
   timer: Timer | undefined
 }
@@ -43,7 +43,7 @@ export class CatchUpPace {
     this.#clock = clock
   }
 
-  /** Calls `send` of the piece, within this call or later. Pieces for one learner go in the order in which they came. */
+  /** Calls the piece's `send`, now or later, in FIFO order per learner. */
   add(piece: CatchUpPiece): void {
     if (this.#isStopped) {
       piece.drop?.()
@@ -56,7 +56,7 @@ export class CatchUpPace {
     else this.#sendExtra(line)
   }
 
-  /** This node has written so many bytes of entries. */
+  /** Adds credit for entry bytes that this node has written. */
   readonly written = (bytes: number): void => {
     for (const line of this.#lines.values()) {
       line.extraBytes = Math.min(line.extraBytes + bytes, EXTRA_BYTES_MAX)
@@ -64,7 +64,7 @@ export class CatchUpPace {
     }
   }
 
-  /** Drops what waits. */
+  /** Drops all queued pieces. */
   stop(): void {
     this.#isStopped = true
     for (const { timer, waiting } of this.#lines.values()) {

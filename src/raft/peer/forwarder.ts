@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A follower's way to the leader of its group: commands go there, and reads learn from there how far this replica must be. What becomes of a
-// command is seen here, when the entry is applied, so that a reply never travels.
+// Forwards a follower's proposals and ReadIndex requests to the leader. The leader returns only the entry's index and term; the result
+// comes from applying that entry locally.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Entry, GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
@@ -11,11 +11,11 @@ export interface ForwarderOptions {
   readonly group: GroupId
   readonly proposals: PendingProposals
   readonly send: (to: NodeId, message: PeerMessage) => void
-  /** A request that is not answered within so many ticks never will be. */
+  /** The request timeout. */
   readonly answerTicks: number
-  /** Requests under way, for the limit on them (R9). */
+  /** Maximum requests in flight. */
   readonly requestsMax: number
-  /** Requests are numbered from here: drawn, so that those of an earlier process of this node are not taken for these. */
+  /** The first request number. Random, so that requests are not confused with those from before a restart. */
   readonly firstRequest: RequestNumber
 }
 
@@ -42,7 +42,7 @@ interface AppliedReply {
   readonly reply: unknown
 }
 
-/** Replies kept while the leader's answer to a command is on its way: the entry may be applied here before the answer arrives. */
+/** Apply results kept while a leader's response is pending, since the entry may be applied here before it arrives. */
 const REPLIES_MAX = 16_384
 
 export class Forwarder {
@@ -82,14 +82,14 @@ export class Forwarder {
     this.#options.send(leader, { kind: 'readRequest', group: this.#options.group, request })
   }
 
-  /** To be told of every entry that is applied, with its reply. */
+  /** Must be called for every applied entry. */
   applied(entry: Entry, reply: unknown): void {
     if (this.#forwarded.size === 0) return
     this.#replies.set(entry.index, { term: entry.term, reply })
     if (this.#replies.size > REPLIES_MAX) this.#forgetReplies()
   }
 
-  /** `applied` is how far this replica is. */
+  /** `applied`: this replica's applied index. */
   onProposeResponse(from: NodeId, { request, outcome }: ProposeResponse, applied: LogIndex): void {
     const proposal = this.#forwarded.get(request)
     if (proposal === undefined || proposal.to !== from) return
@@ -108,7 +108,7 @@ export class Forwarder {
     else read.waiter.failed(this.#refusal(outcome.reason))
   }
 
-  /** Requests to that node may be lost, or their answers. */
+  /** Fails the requests to a node, since they or their responses may be lost. */
   unreachable(node: NodeId): void {
     this.#failWhere(({ to }) => to === node)
   }
@@ -135,7 +135,7 @@ export class Forwarder {
     else waiter.failed(this.#refusal('notLeader'))
   }
 
-  /** Whoever still waits for an answer cannot be told any more what its entry gave. */
+  /** Drops the kept results. Proposals still awaiting a response get an unknown outcome. */
   #forgetReplies(): void {
     this.#replies.clear()
     for (const [request, { waiter }] of this.#forwarded) {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A group's dealings with its other replicas that are not consensus: forwards what only the leader can do, answers what followers ask of it, and
-// compares states.
+// A group's peer traffic other than consensus: forwarding to the leader, serving forwarded requests, and comparing state hashes.
 import type { PlatformError } from '#base/error'
 import { hasVote } from '../core/conf-change.ts'
 import {
@@ -22,27 +21,27 @@ import type { CatchUpPiece } from './catch-up-pace.ts'
 import { Forwarder } from './forwarder.ts'
 import { StateHashes } from './state-hashes.ts'
 
-/** The way of a group to the other nodes. */
+/** A group's connection to its peers. */
 export interface PeerLink {
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
   send(to: NodeId, message: PeerMessage): void
-  /** For what nobody waits for: it leaves with other messages to that node, or after a few milliseconds. */
+  /** Sends a non-urgent message with the next frame to that node, or after a few milliseconds. */
   sendSoon(to: NodeId, message: PeerMessage): void
-  /** Has old entries sent to a learner when it is their turn. */
+  /** Sends old entries to a learner under the catch-up throttle. */
   pace(piece: CatchUpPiece): void
-  /** `conf`: the members as of now. */
+  /** `conf`: the current configuration. */
   sendSnapshot(to: NodeId, conf: ConfState): void
   /** Replaces the state by the snapshot that was received. */
   install(): Promise<void>
-  /** State and log are those of the snapshot. */
+  /** Removes the received snapshot once both state and log reflect it. */
   installed(): Promise<void>
 }
 
-/** What followers may ask of a leader. */
+/** The leader's handlers for forwarded requests. */
 export interface Leading {
   proposeFor(from: NodeId, data: Buffer): ProposeResponse['outcome']
-  /** Resolves with the index from which on the asker may serve the read. */
+  /** Resolves with the index that the follower must apply before it serves the read. */
   readableFor(): Promise<LogIndex>
 }
 
@@ -58,7 +57,7 @@ export interface GroupPeersOptions {
   readonly random: (min: number, max: number) => number
 }
 
-/** Numbers of requests begin anywhere below this, and so many below the latest are repeats of earlier ones. */
+/** Request numbers start at a random value below this. Numbers up to REPEATS_SPAN below the latest are duplicates. */
 const FIRST_REQUEST_MAX = 2 ** 47
 const REPEATS_SPAN = 2 ** 24
 
@@ -67,9 +66,9 @@ export class GroupPeers {
   readonly hashes: StateHashes
   readonly #options: GroupPeersOptions
   readonly #forwarder: Forwarder
-  /** The latest command that each node has handed over. */
+  /** The latest request number forwarded by each node. */
   readonly #lastProposed = new Map<NodeId, RequestNumber>()
-  /** The last acknowledgement that said anything new. */
+  /** The last acknowledgement that advanced the match index. */
   #acknowledgedTerm: Term = TERM_NONE
   #acknowledgedIndex: LogIndex = INDEX_NONE
 
@@ -82,7 +81,7 @@ export class GroupPeers {
     this.#forwarder = new Forwarder({ group, proposals, send, answerTicks, requestsMax, firstRequest: random(1, FIRST_REQUEST_MAX) })
   }
 
-  /** Requests under way. */
+  /** Forwarded requests in flight. */
   get count(): number {
     return this.#forwarder.count
   }
@@ -92,7 +91,7 @@ export class GroupPeers {
     return this.#forwarder.now
   }
 
-  /** Sends a message of the core. No commit waits for the acknowledgement of a learner, or for one that is repeated in answer to the news of a commit. */
+  /** Sends a core message. Learners' and duplicate acknowledgements may be delayed, because no commit depends on them. */
   send(message: Message, conf: ConfState): void {
     const wrapped: PeerMessage = { kind: 'consensus', group: this.#options.group, message }
     if (message.kind === 'appendResponse' && !message.rejected) {
@@ -148,7 +147,7 @@ export class GroupPeers {
     }
   }
 
-  /** A transport may repeat what it carries: the command would be done twice, and what is said of the second would be believed of the first. */
+  /** Drops duplicates from the transport, which would otherwise be applied twice. */
   #onProposeRequest(from: NodeId, { request, data }: ProposeRequest, leading: Leading): void {
     const last = this.#lastProposed.get(from)
     if (last !== undefined && request <= last && request > last - REPEATS_SPAN) return
@@ -164,12 +163,12 @@ export class GroupPeers {
     this.#forwarder.tick()
   }
 
-  /** To be told of every entry that is applied. */
+  /** Must be called for every applied entry. */
   settle(entry: Entry, reply: unknown): void {
     this.#forwarder.applied(entry, reply)
   }
 
-  /** Tells the others what the state of this leader is worth. */
+  /** Sends the leader's latest state hash to the followers. */
   tellHash(applied: LogIndex, others: readonly NodeId[]): void {
     const next = this.hashes.next(applied)
     if (next === undefined) return

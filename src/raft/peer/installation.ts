@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A snapshot on its way into a group: first the state machine takes it over, then the log is told to begin there. A crash in between begins the
-// installation again (R41).
+// Installs a received snapshot: first into the state machine, then as the new start of the log. After a crash in between, the
+// installation is repeated.
 import type { Applier } from '../applier.ts'
 import type { Ready } from '../core/ready.ts'
 import type { Conditions } from '../waiting/conditions.ts'
@@ -10,14 +10,14 @@ export interface InstallationOptions {
   readonly applier: Applier
   readonly conditions: Conditions
   readonly link: PeerLink
-  /** The state is installed: `take` has what is to be written. */
+  /** Called when the state is installed, so that `take` returns the log write. */
   readonly onInstalled: () => void
   readonly crash: (reason: Error) => void
 }
 
 export class Installation {
   readonly #options: InstallationOptions
-  /** From when it was given out by the core until its write begins. */
+  /** Held from `begin` until its write starts. */
   #ready: Ready | undefined
   #isInstalled = false
   #isClearing = false
@@ -30,12 +30,12 @@ export class Installation {
     return this.#ready !== undefined
   }
 
-  /** Another snapshot would get into the way of this one. */
+  /** While true, no other snapshot may be accepted. */
   get isBusy(): boolean {
     return this.isUnderWay || this.#isClearing
   }
 
-  /** `ready` has a snapshot. It is held back until its state is installed. */
+  /** Installs the snapshot of `ready`, whose write is held back until then. */
   begin(ready: Ready): void {
     const { applier, conditions, link, onInstalled, crash } = this.#options
     this.#ready = ready
@@ -52,7 +52,7 @@ export class Installation {
       .catch((error: Error) => crash(error))
   }
 
-  /** What is to be written now that the state is installed; undefined before that. */
+  /** The held write, once the state is installed. */
   take(): Ready | undefined {
     if (!this.#isInstalled) return undefined
     const ready = this.#ready
@@ -60,7 +60,7 @@ export class Installation {
     return ready
   }
 
-  /** State and log are durably those of the snapshot. Not before that does the core know what is to be applied next. */
+  /** Resumes applying, once state and log durably reflect the snapshot. */
   done(): void {
     const { applier, conditions, link, crash } = this.#options
     applier.resume()

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns away the entries and snapshots for which the disk has no room, before a write waits for it and holds up all groups of its log store. To the leader that is a message
-// which was lost: it sends the entries again. Heartbeats, votes and small entries pass, so the node stays a member that can make room.
+// Drops replicated entries and delays snapshots when disk space is short, before a blocked write stalls every group in the log store.
+// The leader sees a lost message and retransmits. Heartbeats, votes and small entries pass, so the node can still apply deletions.
 
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { AppendRequest, GroupId } from '../core/message.ts'
 
-/** A leader that is answered at all sends its whole window again, so none is answered for this time. */
+/** After a drop, all appends of the group are ignored for this long, because any response makes the leader resend its whole window. */
 const REST_MS = 1_000
 const AGAIN_MS = 250
 const LINE_MS = 60_000
 
-/** What a follower may store. */
+/** The disk space that replicated entries may use. */
 export interface FollowerRoom {
-  /** Groups before this one are never turned away. */
+  /** Groups with a lower id are exempt. */
   readonly firstGroup: GroupId
-  /** Whether an entry is of those that fill disks. */
+  /** Whether an entry carries messages, as opposed to a small control record. */
   readonly isBulk: (data: Buffer) => boolean
-  /** Whether so many bytes of them may be stored now. */
+  /** Reserves space for this many bytes. Returns false if there is too little. */
   readonly takes: (bytes: number) => boolean
 }
 
@@ -48,7 +48,7 @@ export class Intake {
     return false
   }
 
-  /** The chunks of a snapshot, each when there is room for it. */
+  /** Yields each snapshot chunk once there is space for it. */
   async *whenRoom(group: GroupId, chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
     for await (const chunk of chunks) {
       while (group >= this.#room.firstGroup && !this.#takes(chunk.length)) await sleep(this.#clock, AGAIN_MS)
@@ -65,7 +65,7 @@ export class Intake {
     const nowMs = this.#clock.monotonic()
     if (nowMs - this.#lineMs < LINE_MS) return false
     this.#lineMs = nowMs
-    this.#logger.log('warn', 'the disk has no room for the messages of other nodes: the replicas here lag behind until there is some')
+    this.#logger.log('warn', 'the disk has no space for replicated messages: the replicas here lag until space is freed')
     return false
   }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What this node says to the others in one turn: collected by peer and class of traffic, and sent as one frame each, so that the heartbeats of all
-// groups to a peer cost one frame (M5).
+// Batches one turn's outgoing messages into one frame per peer and traffic class, so the heartbeats of all groups share a frame.
 import { assertNever } from '#base/assert'
 import type { Clock, Timer } from '#base/port/clock'
 import type { PeerTransport, TrafficClass } from '#base/port/peer-transport'
@@ -8,12 +7,12 @@ import type { NodeId } from '../core/message.ts'
 import { encodeFrame } from '../wire/message-codec.ts'
 import type { PeerMessage } from '../wire/peer-message.ts'
 
-/** A frame is closed at about this size, so that no receiver is held up by one. */
+/** Approximate frame size limit, so that no frame blocks its receiver for long. */
 const FRAME_BYTES = 1 << 20
 
-/** A message that nobody waits for goes with the next frame to its peer, and after this time at the latest. */
+/** The longest that a non-urgent message waits for a frame to its peer. */
 const HELD_MS_MAX = 20
-/** Half of what a leader sends ahead of acknowledgements, so that it never stops for those that are held. */
+/** Half of a leader's in-flight window, so that delayed acknowledgements never stall it. */
 const HELD_MAX = 32
 
 interface Envelope {
@@ -34,7 +33,7 @@ export class Outbox {
     this.#clock = clock
   }
 
-  /** For a message without entries that is not worth a frame of its own. It keeps its place among the others of its class. */
+  /** Delays a control message until the next frame. Order within the class is preserved. */
   hold(to: NodeId, message: PeerMessage): void {
     const held = this.#held.get(to)
     if (this.#control.has(to) || (held?.length ?? 0) >= HELD_MAX) this.push(to, message)
@@ -45,7 +44,7 @@ export class Outbox {
     }
   }
 
-  /** Drops what is held. */
+  /** Drops the delayed messages. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -96,7 +95,7 @@ export class Outbox {
   }
 }
 
-/** Above zero for what carries entries or commands: it travels apart from what elections and reads depend on (R17). */
+/** Positive for appends and proposals, which use a separate traffic class so that they cannot delay elections and reads. */
 function bulkBytes(message: PeerMessage): number {
   switch (message.kind) {
     case 'proposeRequest':

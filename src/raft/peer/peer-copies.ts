@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Entries that can't be read here any more, from another replica of their group: what two logs have at the same index and term is the same in both.
+// Fetches corrupt entries from other replicas. Entries with the same index and term are identical in every log.
 //
 //   request := group u32 | index u64
-//   answer  := the data of the entry
+//   reply   := the data of the entry
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
@@ -17,19 +17,18 @@ const SERVICE = 'LogCopies'
 const CALL = 'entry'
 const REQUEST_BYTES = 12
 
-/** One node has so long to answer. */
 const ANSWER_MS = 5_000
-/** Nodes that do not answer are asked again for so long. */
+/** How long unresponsive peers are retried. */
 const PATIENCE_MS = 10_000
 const RETRY_MS = 200
-/** To ask again would not help: the node has no whole copy, or no log of the group. */
+/** Errors that are not retried: the peer has no intact copy. */
 const FINAL: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.dataDamaged, ERROR_CODES.offsetOutOfRange, ERROR_CODES.notFound])
 
 /** The logs of this node. */
 export interface CopiedLogs {
-  /** Nodes that have a replica of the group, as far as it is known. */
+  /** The members of the group according to the local configuration. */
   replicasOf(group: GroupId): readonly NodeId[]
-  /** Resolves with the data of an entry as it is stored here. Rejects with notFound when the group does not run, and as `LogStore.readOwn` does. */
+  /** The locally stored data of an entry. Rejects with notFound if the group is not running, or like `LogStore.readLocal`. */
   entryData(group: GroupId, index: LogIndex): Promise<Buffer>
 }
 
@@ -39,7 +38,7 @@ export class PeerCopies implements EntryCopies {
   readonly #client: RpcClient
   readonly #server: RpcServer
   readonly #restored: Counter
-  /** By group and index: many readers may want the same entry. */
+  /** By group and index, so that concurrent readers share one fetch. */
   readonly #underWay = new Map<string, Promise<Buffer | undefined>>()
   #logs: CopiedLogs | undefined
 
@@ -54,11 +53,11 @@ export class PeerCopies implements EntryCopies {
     this.#server = server
     this.#restored = ports.metrics.counter(
       'robustmq_raft_entries_restored_total',
-      'Damaged entries of the log that were replaced by the copy of another node.',
+      'Corrupt log entries that were repaired from another replica.',
     )
   }
 
-  /** Gives other nodes what these logs have. Nothing is fetched before. */
+  /** Starts serving these logs to peers. Until then `fetch` finds nothing. */
   serve(logs: CopiedLogs): void {
     this.#logs = logs
     const answer = async (request: Buffer): Promise<Buffer> => {
@@ -91,7 +90,7 @@ export class PeerCopies implements EntryCopies {
         if (answer === 'silent') silent.push(node)
         else if (answer !== 'none' && isRight(answer)) {
           this.#restored.add(1)
-          logger.log('warn', 'a damaged entry of the log was replaced by the copy of another node', { group, index, node })
+          logger.log('warn', 'repaired a corrupt log entry from another replica', { group, index, node })
           return answer
         }
       }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the groups of this node meet the other nodes: what they send leaves at the end of each job in one frame for each peer and class of traffic,
-// and what arrives goes to its group.
+// Multiplexes all groups of this node over the peer transport: batches their output at the end of each job, and routes incoming
+// messages.
 import { messageOf } from '#base/error'
 import { soon } from '#base/pace/soon'
 import type { Clock } from '#base/port/clock'
@@ -22,9 +22,9 @@ import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 export interface PeerGroup extends SnapshotGroup {
   onMessage(from: NodeId, message: PeerMessage): void
   unreachable(node: NodeId): void
-  /** Its process has ended. */
+  /** The node's process has exited. */
   gone(node: NodeId): void
-  /** Gives everything that may leave now to its link. */
+  /** Sends all output that need not wait for a write. */
   emit(): void
 }
 
@@ -34,11 +34,11 @@ export interface PeerHubPorts {
   readonly clock: Clock
   readonly disk: Disk
   readonly logger: Logger
-  /** Without it all that comes is stored. */
+  /** Without a quota, all replicated entries are accepted. */
   readonly room?: FollowerRoom | undefined
 }
 
-/** Groups of which early requests are kept. */
+/** Maximum groups in `#early`. */
 const EARLY_GROUPS_MAX = 10_000
 
 export class PeerHub implements TransportHandler {
@@ -48,9 +48,9 @@ export class PeerHub implements TransportHandler {
   readonly #snapshots: SnapshotExchange
   readonly #intake: Intake | undefined
   readonly #groups = new Map<GroupId, PeerGroup>()
-  /** Snapshots that a crash has kept from being installed, of groups that were not there when the node started. */
+  /** Dynamic groups whose snapshot installation was interrupted by a crash. */
   readonly #unfinished = new Set<GroupId>()
-  /** Requests for a vote in groups that this node does not have yet: others may be sooner by a moment. The last one of each node. */
+  /** Each node's last vote request for groups that do not exist here yet, because a peer created them slightly earlier. */
   readonly #early = new Map<GroupId, Map<NodeId, PeerMessage>>()
   #dirty = new Set<PeerGroup>()
   #scheduled = false
@@ -64,7 +64,7 @@ export class PeerHub implements TransportHandler {
     this.#snapshots = new SnapshotExchange({ ...ports, pace: this.pace }, (id) => this.#groups.get(id), this.#intake)
   }
 
-  /** A group that is added while others run must have been restored. */
+  /** Once the hub runs, only restored groups may be added. */
   add(group: PeerGroup): void {
     this.#groups.set(group.id, group)
     const early = this.#early.get(group.id)
@@ -77,7 +77,7 @@ export class PeerHub implements TransportHandler {
     this.#intake?.forget(id)
   }
 
-  /** The way to the peers for a group that is added before it is used. */
+  /** The group must be added before it uses the link. */
   link(id: GroupId, machine: StateMachine): PeerLink {
     return {
       schedule: () => {
@@ -109,8 +109,8 @@ export class PeerHub implements TransportHandler {
   }
 
   /**
-   * Finishes the installations that a crash has broken off. Resolves with where the logs of those groups must begin; rejects with dataDamaged on a node
-   * that must not meet the others any more (R46).
+   * Completes the snapshot installations that a crash interrupted, and returns the new log start of those groups. Rejects with
+   * dataDamaged if this node is known to have lost entries.
    */
   async recover(machineOf: (id: GroupId) => StateMachine | undefined): Promise<ReadonlyMap<GroupId, LogStart>> {
     await refuseLostLog(this.#ports.disk, this.#ports.nodeId)
@@ -123,12 +123,12 @@ export class PeerHub implements TransportHandler {
     return starts
   }
 
-  /** The same for a group that is added later. Undefined when there is nothing to finish. */
+  /** `recover` for a dynamic group. Undefined if no installation was interrupted. */
   async recoverLate(id: GroupId, machine: StateMachine): Promise<LogStart | undefined> {
     return this.#unfinished.delete(id) ? await this.#snapshots.installAgain(id, machine) : undefined
   }
 
-  /** The log of the group begins where its snapshot ends. */
+  /** Reports that the group's log now starts at its snapshot. */
   recovered(id: GroupId): Promise<void> {
     return this.#snapshots.installed(id)
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Snapshots between nodes, beside the log: sends the state of a group to a replica that lacks it, and puts a received one on disk until the
-// group takes it over (R38-R41). At most a few each way at once, for all groups (M9).
+// Transfers snapshots between nodes, and stages received ones on disk until their group installs them. Concurrent transfers are
+// limited per node, across all groups.
 import { isBrokerNode } from '#base/broker-node'
 import { messageOf } from '#base/error'
 import type { Disk } from '#base/port/disk'
@@ -15,11 +15,11 @@ import type { CatchUpPace } from './catch-up-pace.ts'
 import type { Intake } from './intake.ts'
 import { readSnapshotFile, writeSnapshotFile } from './snapshot-file.ts'
 
-/** Below the data directory. */
+/** Relative to the data directory. */
 const DIRECTORY = 'snapshot'
 const SENDS_MAX = 2
 const RECEIVES_MAX = 2
-/** So much of a snapshot never waits for the pace: a node may need thousands of small ones. */
+/** This much of each snapshot is not throttled, since a node may need thousands of small ones. */
 const UNPACED_BYTES = 256 * 1024
 
 /** A group as the exchange sees it. */
@@ -28,11 +28,11 @@ export interface SnapshotGroup {
   readonly machine: StateMachine
   /** The offer that goes with a snapshot of the state at `index`; undefined when this replica does not lead any more. */
   offer(to: NodeId, index: LogIndex): SnapshotOffer | undefined
-  /** The snapshot is durable there up to `index`, or has failed. */
+  /** Reports the index that the peer installed, or undefined after a failure. */
   snapshotDone(to: NodeId, index: LogIndex | undefined): void
-  /** Whether a snapshot like this is of any use here. */
+  /** Whether this replica needs the snapshot. */
   wouldInstall(offer: SnapshotOffer): boolean
-  /** The snapshot is on this disk, or would not be installed. The leader is answered. Resolves when it is installed, or turned out to be superfluous. */
+  /** Steps the offer of a staged or unneeded snapshot, which answers the leader. Resolves when any installation is complete. */
   offered(offer: SnapshotOffer): Promise<void>
 }
 
@@ -61,7 +61,7 @@ export class SnapshotExchange {
   readonly #intake: Intake | undefined
   readonly #pace: SnapshotPorts['pace']
   readonly #waiting: Order[] = []
-  /** Nodes that have taken a snapshot of a group from this one. */
+  /** The nodes that have already received a throttled snapshot of each group. */
   readonly #served = new WeakMap<SnapshotGroup, Set<NodeId>>()
   #sends = 0
   readonly #receiving = new Set<GroupId>()
@@ -80,7 +80,7 @@ export class SnapshotExchange {
     this.#group = group
   }
 
-  /** Prepares the directory: drops what was received only in part. Resolves with the groups whose state must be installed again. */
+  /** Removes partly received snapshots, and returns the groups whose installation must be repeated. */
   async open(): Promise<readonly GroupId[]> {
     await this.#disk.makeDirectory(DIRECTORY)
     const names = await this.#disk.list(DIRECTORY)
@@ -89,8 +89,8 @@ export class SnapshotExchange {
   }
 
   /**
-   * Every send ends in `snapshotDone`, or else the progress of that replica would rest for ever (R40). A learner gets its first snapshot at a pace. If it needs another one, the log may have
-   * outrun the first. A voter may be needed by the next failure, and a broker node serves nobody before it has its snapshots.
+   * Every send ends in `snapshotDone`, or replication to that peer would stay paused. Only a learner's first snapshot is throttled: a
+   * second one means that the log outran the first. Voters and broker nodes need theirs at full speed.
    */
   send(group: SnapshotGroup, to: NodeId, conf: ConfState): void {
     const isPaced = !hasVote(conf, to) && !isBrokerNode(to) && this.#served.get(group)?.has(to) !== true
@@ -98,13 +98,13 @@ export class SnapshotExchange {
     this.#sendNext()
   }
 
-  /** To be called by the transport. Rejects when the snapshot is of no use or cannot be decoded, or there are too many. */
+  /** Rejects if the snapshot is unneeded or malformed, or too many are being received. */
   async receive(from: NodeId, headerBytes: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
     const { group: id, offer } = decodeSnapshotHeader(headerBytes, from, this.#nodeId)
     const group = this.#group(id)
     if (group === undefined) throw new Error(`group ${id} is not on this node`)
     if (!group.wouldInstall(offer)) {
-      // The group says how much it has. A leader that did not know would offer this again and again, and never what follows.
+      // Report the local commit index, or the leader would keep offering this snapshot.
       await group.offered(offer)
       throw new Error('the snapshot is not needed')
     }
@@ -115,7 +115,7 @@ export class SnapshotExchange {
       const valid = group.machine.validateSnapshot?.({ index: offer.start.index, formatVersion: offer.formatVersion, chunks }) ?? chunks
       const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#intake?.whenRoom(id, valid) ?? valid)
       await group.offered(offer)
-      // It is gone when it was installed.
+      // An installation has renamed the file.
       if (await this.#disk.exists(partName(id))) await this.#disk.remove(partName(id))
       this.#logger.log('info', 'received a snapshot', { group: id, from, index: offer.start.index, bytes })
     } finally {
@@ -123,14 +123,14 @@ export class SnapshotExchange {
     }
   }
 
-  /** Decides that the received snapshot of the group replaces its state, and does so. */
+  /** Durably marks the staged snapshot for installation, then installs it. */
   async install(group: GroupId, machine: StateMachine): Promise<void> {
     await this.#disk.rename(partName(group), installName(group))
     await this.#disk.syncDirectory(DIRECTORY)
     await this.installAgain(group, machine)
   }
 
-  /** Replaces the state by the snapshot that was decided for. Resolves with where the log of the group must begin. */
+  /** Installs the marked snapshot, and returns the group's new log start. */
   async installAgain(group: GroupId, machine: StateMachine): Promise<LogStart> {
     const { header, chunks } = await readSnapshotFile(this.#disk, installName(group))
     const { start, formatVersion } = decodeSnapshotHeader(header, NODE_NONE, this.#nodeId).offer
@@ -139,7 +139,7 @@ export class SnapshotExchange {
     return start
   }
 
-  /** State and log are of the snapshot now, durably. */
+  /** Removes the file once state and log durably reflect the snapshot. */
   async installed(group: GroupId): Promise<void> {
     await this.#disk.remove(installName(group))
     await this.#disk.syncDirectory(DIRECTORY)
@@ -157,7 +157,7 @@ export class SnapshotExchange {
     })
   }
 
-  /** Never rejects: a peer that takes no snapshot now is offered another one later. */
+  /** Never rejects: after a failure the peer is offered another snapshot later. */
   async #send(order: Order): Promise<LogIndex | undefined> {
     const { group, to, isPaced } = order
     let snapshot: StateSnapshot | undefined
@@ -179,7 +179,7 @@ export class SnapshotExchange {
     }
   }
 
-  /** Goes at full speed while a snapshot that must not be slow waits for its turn. */
+  /** The throttle is lifted while an unthrottled transfer waits for a slot. */
   async *#paced(chunks: AsyncIterable<Buffer>, { to, senders }: Order): AsyncGenerator<Buffer, void> {
     let sentBytes = 0
     for await (const chunk of chunks) {

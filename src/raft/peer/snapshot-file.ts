@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A received snapshot on disk, until its state is installed.
+// The file that stages a received snapshot until it is installed.
 //
 //   file   := record*, end
 //   record := length u32 | crc u32 | bytes          the first one is the header of the snapshot, the others its chunks
 //   end    := 0 u32 | crc u32                       of all record headers before it: a file that lacks it was not received whole
 //
-// Integers are big-endian. A file is named for its group and for what is decided about it: `.part` is being received, `.install` replaces the
-// state of the group, if need be again after a crash (R41).
+// Integers are big-endian. `GROUP.part` is being received. `GROUP.install` is marked for installation, which is repeated after a
+// crash.
 import { assert } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
@@ -16,7 +16,7 @@ import type { Disk, DiskFile } from '#base/port/disk'
 const HEADER_BYTES = 8
 const CHUNK_BYTES_MAX = 16 * 1024 * 1024
 
-/** Writes the file whole and durably. On failure of the chunks it is left incomplete. Resolves with its size in bytes. */
+/** Writes and syncs the file, and returns its size. If `chunks` throws, the file is left incomplete. */
 export async function writeSnapshotFile(disk: Disk, path: string, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<number> {
   if (await disk.exists(path)) await disk.remove(path)
   const file = await disk.open(path, 'create')
@@ -32,7 +32,7 @@ export async function writeSnapshotFile(disk: Disk, path: string, header: Buffer
   }
 }
 
-/** The header, and the chunks to be read once. The iteration throws dataDamaged where bytes are not what was written. */
+/** The chunks can be iterated once, and throw dataDamaged on corruption. */
 export async function readSnapshotFile(
   disk: Disk,
   path: string,
@@ -108,5 +108,5 @@ async function* readRecords(file: DiskFile, name: string): AsyncGenerator<Buffer
 const damaged = (name: string): PlatformError =>
   new PlatformError(
     ERROR_CODES.dataDamaged,
-    `the snapshot ${name} is not as it was received. Remove this node from its cluster and join it again with an empty data directory.`,
+    `the snapshot ${name} is corrupt. Remove this node from its cluster and join it again with an empty data directory.`,
   )

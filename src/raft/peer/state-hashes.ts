@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether replicas that have applied the same entries hold the same state (R51). The leader tells what its state was worth at an index at which
-// everyone looks; a follower compares as soon as it has come that far.
+// Detects diverging state machines. The leader announces its state hash at fixed index intervals, and each follower compares it once
+// it has applied that far.
 import type { LogIndex, Term } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
 import type { StateMachine } from '../state-machine.ts'
@@ -11,14 +11,14 @@ export const HASHED_EVERY = 64
 export class StateHashes {
   readonly #machine: StateMachine
   #told: LogIndex = 0
-  /** Told by the leader, of an index that is not applied here yet. The latest one is enough. */
+  /** The leader's latest hash for an index that is not applied here yet. */
   #awaited: { readonly index: LogIndex; readonly hash: number; readonly term: Term } | undefined
 
   constructor(machine: StateMachine) {
     this.#machine = machine
   }
 
-  /** What the leader tells next; undefined when there is nothing new. */
+  /** The next hash for the leader to announce, if there is a new one. */
   next(applied: LogIndex): { readonly index: LogIndex; readonly hash: number } | undefined {
     const index = applied - (applied % HASHED_EVERY)
     if (index === 0 || index === this.#told) return undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who waits for a group to get somewhere. Few at a time; looked at whenever the group has moved.
+// Promises that wait for a predicate on a group's state. There are few, and all are checked whenever the group makes progress.
 
 interface Watcher {
   readonly isDue: () => boolean
@@ -10,7 +10,7 @@ interface Watcher {
 export class Conditions {
   #watchers: Watcher[] = []
 
-  /** Resolves as soon as it is so, in the turn in which it comes to be. */
+  /** Resolves at the first `check` that finds the predicate true. */
   until(isDue: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#watchers.push({ isDue, resolve, reject })
@@ -27,7 +27,7 @@ export class Conditions {
     })
   }
 
-  /** It will not come to be. */
+  /** Rejects all waiters. */
   fail(reason: Error): void {
     const watchers = this.#watchers
     this.#watchers = []

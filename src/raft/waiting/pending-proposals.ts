@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who waits for which entry. In order of index, so that settling costs nothing per entry that nobody waits for.
+// Proposals that wait for their entry to be applied. Ordered by index, so entries without a waiter cost nothing.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Entry, LogIndex, Term } from '../core/message.ts'
 
-/** Told once, and synchronously, what became of a proposal. */
+/** Receives the result of a proposal, exactly once. */
 export interface ProposalWaiter {
-  /** The command was made for the leader of this term: in any other, and on any other node, it is refused with notLeader. Absent for one that any leader may take. */
+  /** Binds the proposal to this node's leadership in this term; otherwise it fails with notLeader. If absent, any leader may take it. */
   readonly term?: Term
   /** Committed and applied at `index`; `reply` is the state machine's. */
   committed(index: LogIndex, reply: unknown): void
@@ -18,14 +18,14 @@ interface PendingProposal {
   readonly index: LogIndex
   readonly term: Term
   readonly waiter: ProposalWaiter
-  /** When it was added, by the caller's count of ticks. */
+  /** The tick at which it was added. */
   readonly tick: number
 }
 
-/** Settled ones are dropped from the array when there are this many of them. */
+/** The array is compacted after this many settled proposals. */
 const SETTLED_MAX = 1024
 
-/** Takes the place of a settled proposal at once: its waiter holds the data of the entry, which would otherwise grow old here (D-837). */
+/** Replaces a settled proposal at once, so that its entry data can be collected while still in the young generation (D-837). */
 const SETTLED: PendingProposal = { index: 0, term: 0, waiter: { committed: () => {}, failed: () => {} }, tick: 0 }
 
 export class PendingProposals {
@@ -36,7 +36,7 @@ export class PendingProposals {
     return this.#pending.length - this.#settled
   }
 
-  /** Nearly always of the highest index so far; where a leader's answers come in another order, the place is looked for. */
+  /** Inserts in index order. The new proposal is nearly always the last, unless a leader's responses were reordered. */
   add(index: LogIndex, term: Term, waiter: ProposalWaiter, tick = 0): void {
     let at = this.#pending.length
     while (at > this.#settled && (this.#pending[at - 1] as PendingProposal).index > index) at--
@@ -45,8 +45,8 @@ export class PendingProposals {
   }
 
   /**
-   * The entry is applied. A waiter for the same index and another term has lost its place to this entry, and so has everyone above it who waits for
-   * an older term: terms never decrease along a log.
+   * Settles the waiters for an applied entry. One with the same index and another term was overwritten, and so were all later ones of
+   * an older term, since terms never decrease along a log.
    */
   settle(entry: Entry, reply: unknown): void {
     let proposal = this.#pending[this.#settled]
@@ -65,8 +65,8 @@ export class PendingProposals {
   }
 
   /**
-   * Fails those that wait since before `tick`, or for an entry up to `index`: nobody will tell any more what became of them. What was made for the leader of one term waits
-   * however long it takes: its proposer counts on it until the entry is applied or replaced.
+   * Fails with outcomeUnknown the proposals added before `tick` or with an index up to `index`. Term-bound proposals never time out,
+   * because their proposer relies on a definite result.
    */
   abandon(tick: number, index: LogIndex): void {
     const isAbandoned = (proposal: PendingProposal): boolean =>
@@ -94,5 +94,5 @@ const replacedError = ({ index, term }: Entry): PlatformError =>
 export const unknownError = (): PlatformError =>
   new PlatformError(
     ERROR_CODES.outcomeUnknown,
-    'the group did not say in time what became of the command: ask for its effect, or repeat it if that does no harm',
+    'the command timed out and may or may not have been applied: check its effect, or retry it if it is idempotent',
   )

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who waits to read: for the core to confirm a read of the leader, or for this replica to apply as far as its leader had committed.
+// Pending linearizable reads. On a leader they wait for the core's confirmation, and on a follower for the leader's read index to be
+// applied.
 import { must } from '#base/assert'
 import type { PlatformError } from '#base/error'
 import type { ReadNumber, ReadResult } from '../core/leader/read-index.ts'
@@ -12,7 +13,7 @@ interface Waiter {
 
 export class ReadWaiters {
   readonly #asked = new Map<ReadNumber, Waiter>()
-  /** Few, and in no order. */
+  /** Follower reads. There are few, so the list is unordered. */
   #awaiting: { readonly index: LogIndex; readonly waiter: Waiter }[] = []
 
   get count(): number {
@@ -35,7 +36,7 @@ export class ReadWaiters {
     }
   }
 
-  /** Resolves when `applied` was told of that index. */
+  /** Resolves the waiter once `index` is applied. */
   await(index: LogIndex, waiter: Waiter): void {
     this.#awaiting.push({ index, waiter })
   }

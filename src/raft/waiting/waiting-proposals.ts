@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Proposals that came while a group had as much unfinished as it may. They go in, in their order, as it gets done with others.
+// A bounded FIFO queue for proposals that arrive while the core is at its limits.
 import { Ring } from '#base/collection/ring'
 import type { ProposalWaiter } from './pending-proposals.ts'
 
@@ -22,7 +22,7 @@ export class WaitingProposals {
     return this.#waiting.size === 0
   }
 
-  /** False when too much waits already. */
+  /** Returns false if the queue is full. */
   add(data: Buffer, waiter: ProposalWaiter): boolean {
     if (this.#bytes + data.length > this.#bytesMax) return false
     this.#waiting.push({ data, waiter })
@@ -30,9 +30,9 @@ export class WaitingProposals {
     return true
   }
 
-  /** Offers them one after the other, until `take` returns false for one: that one stays the first. */
+  /** Offers proposals in order until `take` returns false. That proposal stays at the head. */
   admit(take: (data: Buffer, waiter: ProposalWaiter) => boolean): void {
-    // What is taken may call this again.
+    // `take` may call this method again.
     if (this.#admitting) return
     this.#admitting = true
     for (let next = this.#waiting.at(0); next !== undefined && take(next.data, next.waiter); next = this.#waiting.at(0)) {

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the hosts of two nodes say to each other, as bytes. Sender and receiver are not in them: the transport knows both, and a
-// node cannot speak for another one.
+// The wire format of Raft messages. Sender and receiver are omitted: the transport knows both, so a node cannot speak for another.
 //
 // frame    := version u8 | message*
 // message  := kind u8 | group uint | fields of the kind, in the order in which they are written below
 // snapshot := version u8 | group uint | offer
-// Kinds are never given to anything else. Another order of fields, or another field, is another version.
+// Kind numbers are never reused. Adding or reordering fields needs a new version.
 
 import { assertNever } from '#base/assert'
 import { ByteReader } from '#base/binary/byte-reader'
@@ -37,11 +36,11 @@ const KIND = Object.freeze({
   stateHash: 36,
 } satisfies Record<Message['kind'] | Exclude<PeerMessage['kind'], 'consensus'>, number>)
 
-/** By their number on the wire. */
+/** Indexed by their wire value. */
 const ENTRY_KINDS: readonly EntryKind[] = ['empty', 'normal', 'conf']
 const REFUSALS: readonly PeerRefusal[] = ['notLeader', 'overLimit', 'stopping']
 
-/** The number of an outcome that is no refusal; those are 1 and more. */
+/** The wire value of success. Refusals start at 1. */
 const DONE = 0
 
 export function encodeFrame(messages: readonly PeerMessage[]): Gathered {
@@ -51,7 +50,7 @@ export function encodeFrame(messages: readonly PeerMessage[]): Gathered {
   })
 }
 
-/** Throws `invalid` for what no honest peer sends, and `dataVersion` for what a newer one does. Data of entries are slices of the frame. */
+/** Throws `invalid` for a malformed frame and `dataVersion` for a newer one. Entry data are slices of the frame. */
 export function decodeFrame(frame: Buffer, from: NodeId, to: NodeId): readonly PeerMessage[] {
   const reader = openFrame(frame)
   const messages: PeerMessage[] = []
@@ -260,7 +259,7 @@ function takeAppendResponse(reader: ByteReader, { from, to, term }: Envelope): M
   return { kind: 'appendResponse', from, to, term, index, rejected, hintIndex, hintTerm, sequence: reader.varint() }
 }
 
-/** Their indexes follow on the one before them. */
+/** Indexes are implicit: they follow `previousIndex`. */
 function putEntries(sink: WireSink, entries: readonly Entry[]): void {
   sink.varint(entries.length)
   for (const entry of entries) {
@@ -331,7 +330,7 @@ function takeReadOutcome(reader: ByteReader): ReadResponse['outcome'] {
   return reason === undefined ? { kind: 'readable', index: reader.varint() } : { kind: 'refused', reason }
 }
 
-/** Undefined when it was done. */
+/** Undefined for success. */
 const takeRefusal = (reader: ByteReader): PeerRefusal | undefined => takeMember(reader, [undefined, ...REFUSALS])
 
 function takeMember<T>(reader: ByteReader, members: readonly T[]): T {

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the hosts of two nodes say to each other. Requests are numbered by the node that asks, and are answered at most once: an answer that
-// is lost, or comes too late, leaves the outcome unknown.
+// Messages between the Raft hosts of two nodes. A request gets at most one response; if that is lost or late, the outcome is unknown.
 import type { GroupId, LogIndex, Message, Term } from '../core/message.ts'
 
-/** Counted by the asking process, from 1. */
+/** Assigned by the requesting process. */
 export type RequestNumber = number
 
 /** A message of the consensus core of a group. */
@@ -13,7 +12,7 @@ export interface ConsensusMessage {
   readonly message: Message
 }
 
-/** A follower hands a command to the leader. */
+/** A command that a follower forwards to the leader. */
 export interface ProposeRequest {
   readonly kind: 'proposeRequest'
   readonly group: GroupId
@@ -21,7 +20,7 @@ export interface ProposeRequest {
   readonly data: Buffer
 }
 
-/** Where the leader has put the command; what becomes of it, the asking replica sees when it applies the entry at that index. */
+/** The entry that the leader appended. The follower learns the result when it applies that index. */
 export interface ProposeResponse {
   readonly kind: 'proposeResponse'
   readonly group: GroupId
@@ -45,7 +44,7 @@ export interface ReadResponse {
   readonly outcome: { readonly kind: 'readable'; readonly index: LogIndex } | { readonly kind: 'refused'; readonly reason: PeerRefusal }
 }
 
-/** The leader tells what its state is worth at an index at which its followers look too (R51). */
+/** The leader's state hash at an index, for followers to compare. */
 export interface StateHashMessage {
   readonly kind: 'stateHash'
   readonly group: GroupId
@@ -54,12 +53,12 @@ export interface StateHashMessage {
   readonly hash: number
 }
 
-/** Why nothing was done. 'notLeader' may have been leader a moment ago. */
+/** Why a forwarded request was refused. It had no effect. */
 export type PeerRefusal = 'notLeader' | 'overLimit' | 'stopping'
 
 export type PeerMessage = ConsensusMessage | ProposeRequest | ProposeResponse | ReadRequest | ReadResponse | StateHashMessage
 
-/** What goes ahead of a snapshot's bytes: the offer that is stepped into the core once they are durable. */
+/** Precedes a snapshot's chunks. The offer is stepped into the core once they are durable. */
 export interface SnapshotHeader {
   readonly group: GroupId
   readonly offer: Extract<Message, { kind: 'snapshotOffer' }>

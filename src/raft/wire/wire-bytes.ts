@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The values that messages between nodes are made of. One description of a message serves both for its size and for its bytes: it is put
-// into a counter first, then into a buffer of exactly that size.
+// Two-pass encoding of peer messages: the same code first writes to a counter, then to a buffer of exactly that size.
 //
 // uint := LEB128, seven bits a byte, the lowest first, at most 2^53 - 1 | bytes := length uint, then as many | list := count uint, then as many
 
@@ -15,7 +14,7 @@ export interface WireSink {
 }
 
 export class WireCounter implements WireSink {
-  /** Without the large values, which are not copied. */
+  /** Excludes large values, which are not copied. */
   size = 0
 
   uint8(): void {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copies the logs of a node and a view of its state as of one moment, as a crash would leave them: what the state lacks is in the logs, and no log begins after what the state has.
+// Takes a crash-consistent copy of a node's logs and state: the logs contain whatever the state lacks.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { within } from '#base/pace/deadline'
@@ -11,11 +11,12 @@ export interface NodeCopy<View> {
   readonly logs: readonly LogCopy[]
 }
 
-/** On a full disk a write may wait for room that only other writes can make: they must not wait for it. */
+/** On a full disk, one store's write may wait for space that only another store's writes can free, so stores are not held for long. */
 const HOLD_MS_MAX = 2_000
 
 /**
- * `stores`: those with files that are open now. `view` is opened without waiting for anything, while none of them is written to. Rejects with notReady when that moment does not come soon.
+ * `stores` returns the open file stores. `view` is called synchronously while all are held. Rejects with notReady if they cannot be
+ * held in time.
  */
 export async function copyAtOnce<View>(clock: Clock, stores: () => readonly LogStore[], view: () => View): Promise<NodeCopy<View>> {
   const held = new Map<LogStore, HeldLog>()
@@ -55,6 +56,6 @@ async function holdIfThere(store: LogStore, stores: () => readonly LogStore[]): 
 }
 
 async function inTime(clock: Clock, work: Promise<unknown>): Promise<void> {
-  const text = 'the disk does not finish what is being written: it is full, or far too slow'
+  const text = 'pending writes did not finish: the disk is full or far too slow'
   await within(clock, HOLD_MS_MAX, work, () => new PlatformError(ERROR_CODES.notReady, text))
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What dashboards show of the log files of a node. A store is 'durable' (metadata, and logs of type rocksdb), 'retained' (segment logs that topics share) or 'own'
-// (segment logs of one topic, together).
+// Metrics of a node's log files. The store label is 'durable' (metadata and rocksdb logs), 'retained' (shared segment logs) or 'own'
+// (the sum of all dedicated segment logs).
 import type { Metrics } from '#base/port/metrics'
 import type { LogUsage } from '../log-store.ts'
 
@@ -11,7 +11,7 @@ interface MeasuredLane {
 
 const STORES = ['durable', 'retained', 'own'] as const
 
-/** `lanes` is asked at each exposition. */
+/** `lanes` is read at every scrape. */
 export function registerLogGauges(metrics: Metrics, lanes: () => readonly MeasuredLane[]): void {
   for (const store of STORES) {
     const gauge = (name: string, help: string, of: (usage: LogUsage) => number): void => {
@@ -21,7 +21,7 @@ export function registerLogGauges(metrics: Metrics, lanes: () => readonly Measur
     }
     gauge('files', 'Files of logs, without their indexes.', ({ files }) => files)
     gauge('bytes', 'Bytes of log files and of their indexes.', ({ bytes }) => bytes)
-    gauge('index_memory_bytes', 'Bytes of memory for the places of entries. An estimate.', ({ memoryBytes }) => memoryBytes)
+    gauge('index_memory_bytes', 'Estimated memory of the entry indexes.', ({ memoryBytes }) => memoryBytes)
     gauge('index_page_hits_total', 'Pages of log indexes that were found in memory, since the start.', ({ pageHits }) => pageHits)
     gauge('index_page_misses_total', 'Pages of log indexes that were read from the disk, since the start.', ({ pageMisses }) => pageMisses)
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps a log store small: when it holds too much, the groups that keep its oldest bytes make their state durable and give up
-// the log that it covers. Runs beside the write loop and never holds it up.
+// Bounds the size of a log store: the groups that pin its oldest segment persist their state and compact their logs. Runs concurrently
+// with writes and never blocks them.
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
@@ -15,13 +15,13 @@ export interface CompactingGroup {
 }
 
 export interface LogReclaimerOptions {
-  /** Above this the store is asked to give space back. */
+  /** The store size that triggers a reclaim. */
   readonly bytesMax: number
   readonly group: (id: GroupId) => CompactingGroup | undefined
   readonly crash: (reason: Error) => void
 }
 
-/** The store is looked at each time this part of its limit has been written. */
+/** The size is checked after each `bytesMax / CHECKS_PER_LIMIT` bytes written. */
 const CHECKS_PER_LIMIT = 16
 
 export class LogReclaimer {
@@ -40,7 +40,7 @@ export class LogReclaimer {
     this.#options = options
   }
 
-  /** To be told of every write. */
+  /** Must be called after every write. */
   onWritten(bytes: number): void {
     this.#uncheckedBytes += bytes
     if (this.#uncheckedBytes >= this.#options.bytesMax / CHECKS_PER_LIMIT) this.check()
@@ -56,7 +56,7 @@ export class LogReclaimer {
     this.#begin(this.#reclaim())
   }
 
-  /** Reclaims all that can be, however much the store holds. */
+  /** Reclaims as much as possible, regardless of the store's size. */
   async reclaim(): Promise<void> {
     await this.#running
     if (this.#stopped) return
@@ -64,12 +64,12 @@ export class LogReclaimer {
     await this.#running
   }
 
-  /** Resolves when what was begun is done: then no group is compacting that `group` does not give any more. */
+  /** Resolves when the running reclaim is done, so that no removed group is still compacting. */
   async idle(): Promise<void> {
     await this.#running
   }
 
-  /** Begins nothing new; resolves when what was begun is done. */
+  /** Starts no further reclaim, and waits for the running one. */
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#running
@@ -95,7 +95,7 @@ export class LogReclaimer {
 
   async #reclaim(): Promise<void> {
     const { bytes: before, holders } = this.#store.pressure()
-    // A group that this node no longer runs keeps its log: data goes only when its deletion was decided (R50).
+    // A group that is not running keeps its log: data is dropped only by an explicit deletion.
     for (const { group } of holders) await this.#options.group(group)?.compact()
     await this.#store.reclaim()
     this.#logger.log('debug', 'reclaimed log', { groups: holders.length, bytesBefore: before, bytesAfter: this.#store.pressure().bytes })

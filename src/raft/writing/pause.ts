@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds a group still while its log moves: nothing of it is written, read from the log or applied. It goes on listening to the others.
+// Pauses a group's writes, log reads and applies while its log moves to another store. The group still receives messages.
 import type { Applier } from '../applier.ts'
 import type { Conditions } from '../waiting/conditions.ts'
 
 export interface PausedGroup {
-  /** Nothing is under way in the log. */
+  /** Whether no store operation is in flight. */
   readonly isStill: () => boolean
-  /** Takes up what has come meanwhile. */
+  /** Processes what arrived during the pause. */
   readonly goOn: () => void
 }
 
@@ -22,16 +22,16 @@ export class Pause {
     this.#group = group
   }
 
-  /** Nothing new is to be written. */
+  /** While true, no new write may start. */
   get isOn(): boolean {
     return this.#isOn
   }
 
-  /** Resolves when what was under way is done. */
+  /** Resolves when all operations in flight have finished. */
   async begin(): Promise<void> {
     this.#isOn = true
     const isDue = (): boolean => this.#applier.isIdle && this.#group.isStill()
-    // Something may begin between the turn in which all was done and this one.
+    // Check again: an operation may have started before this continuation ran.
     do await this.#conditions.until(isDue)
     while (!isDue())
     this.#applier.suspend()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The loop of R57 for one log store: everything the groups have ready goes into one write with one sync; what came meanwhile
-// makes the next one. So batches grow by themselves while the disk is busy (D7, M1).
+// Group commit for one log store: everything that its groups have ready goes into one write with one fsync, and whatever arrives
+// meanwhile forms the next write. Batches therefore grow by themselves when the disk is busy (D7).
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { soon } from '#base/pace/soon'
@@ -13,24 +13,24 @@ import type { GroupWrite, LogStore } from '../log-store.ts'
 /** A group as its pipeline sees it. */
 export interface WritingGroup {
   readonly id: number
-  /** What is to be written now; undefined when there is nothing. */
+  /** Takes the group's next write, if it has one. */
   collect(): Ready | undefined
-  /** Entries that it is going to be collected with next, as far as they may be written before that. */
+  /** Entries of the next `collect` that may be written early. */
   entriesAhead(): readonly Entry[]
-  /** What was collected is durable. */
+  /** Reports that the collected write is durable. */
   written(): void
-  /** Applies what is committed and settles who waited for it. */
+  /** Applies committed entries and settles their waiters. */
   applyCommitted(): void
 }
 
 export interface WritePipelineOptions {
-  /** Label of the metrics. */
+  /** The metric label. */
   readonly name: string
   /** A write takes no further group once it has this many bytes of entries. */
   readonly writeBytesMax: number
-  /** While a write with this many bytes of entries is synced, those of the next one are written ahead. */
+  /** While a write of at least this size is synced, the next write's entries are written ahead. */
   readonly aheadBytesMin: number
-  /** Called with the bytes of entries of each write that is done. */
+  /** Called with the entry bytes of each completed write. */
   readonly onWritten: (bytes: number) => void
   readonly crash: (reason: Error) => void
 }
@@ -51,15 +51,15 @@ export class WritePipeline {
   readonly #duration: Histogram
   readonly #size: Histogram
   readonly #entryCount: Histogram
-  /** In order of arrival, so that no group waits behind another that keeps coming back. */
+  /** In arrival order, so that a busy group cannot starve the others. */
   readonly #dirty = new Set<WritingGroup>()
   #state: 'idle' | 'scheduled' | 'writing' | 'halted' = 'idle'
-  /** Of the entries of the last write that was begun. */
+  /** Entry bytes of the most recently started write. */
   #writingBytes = 0
   #isAheadDue = false
-  /** What no group collects, to go with the next write. */
+  /** Writes from `writeOnce`, which join the next batch. */
   #singles: SingleWrite[] = []
-  /** Waits for the write under way. */
+  /** Resolves `stop` when the write in flight is done. */
   #stopped: (() => void) | undefined
 
   constructor(store: LogStore, clock: Clock, metrics: Metrics, options: WritePipelineOptions) {
@@ -91,12 +91,12 @@ export class WritePipeline {
     this.#clock.endOfTurn(this.#writeAhead)
   }
 
-  /** The group is written elsewhere from now on. */
+  /** Unschedules a group that has moved to another store. */
   forget(group: WritingGroup): void {
     this.#dirty.delete(group)
   }
 
-  /** Writes that a group begins, or is gone: no group of that id is scheduled meanwhile. Resolves when it is durable. */
+  /** Durably writes the creation or deletion of a group, which must not be scheduled meanwhile. */
   writeOnce(write: GroupWrite): Promise<void> {
     return new Promise((done) => {
       this.#singles.push({ write, done })
@@ -109,7 +109,7 @@ export class WritePipeline {
     this.#state = 'halted'
   }
 
-  /** Begins no write any more; resolves when the one under way is done. */
+  /** Starts no further write, and waits for the one in flight. */
   stop(): Promise<void> {
     if (this.#state !== 'writing') {
       this.halt()
@@ -149,7 +149,7 @@ export class WritePipeline {
     if (this.#state === 'halted') return
     this.#state = 'idle'
     const singles = this.#singles
-    // Always: whoever comes while this write is under way is in the next one, and must not be told with these.
+    // Replaced even if empty, or a later `writeOnce` would be resolved by this write.
     this.#singles = []
     const batch = singles.map(({ write }) => write)
     const groups: WritingGroup[] = []
@@ -216,14 +216,14 @@ export class WritePipeline {
     for (const group of groups) group.applyCommitted()
   }
 
-  /** A second try could not tell what the first one has left on the disk (R48). */
+  /** A failed write is never retried, because the state of the file is unknown. */
   #writeError(error: unknown): PlatformError {
     const text = `writing the ${this.#options.name} log failed, and the process ends: ${messageOf(error)}`
     return new PlatformError(isPlatformError(error) ? error.code : ERROR_CODES.diskFailed, text, { cause: error })
   }
 }
 
-/** Only messages that waited for a write which is done by now, such as the answer to an entry that is already there. */
+/** A `Ready` may hold only messages that waited for an earlier write. */
 const isWriteless = ({ entries, hardState, start }: Ready): boolean =>
   entries.length === 0 && hardState === undefined && start === undefined
 

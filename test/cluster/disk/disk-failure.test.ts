@@ -46,7 +46,7 @@ for (const { storage, model } of [
 ]) {
   const settings = [`engine.default_storage=${storage}`, `engine.default_model=${model}`]
 
-  test(`R49 somebody else fills the disk under messages of type ${storage}, model ${model}: they wait, go on as soon as there is room, and nothing acknowledged is lost`, {
+  test(`R49 somebody else fills the disk under messages of type ${storage}, model ${model}: they wait, go on as soon as space is freed, and nothing acknowledged is lost`, {
     timeout: 240_000,
   }, async (context) => {
     const disk = SmallDisk.mount(context, DISK_MIB)
@@ -85,7 +85,7 @@ for (const { storage, model } of [
     rmSync(join(directory, 'spare'), { force: true })
     disk.fill()
     server = await ServerProcess.spawn({ directory, settings, context })
-    await server.untilWritten('The node starts as soon as there is room')
+    await server.untilWritten('The node starts as soon as space is freed')
     assert.ok(server.stderr.includes(directory), 'the log names the directory')
     await untilReadyTells(server, /the disk .* is full/, 503)
     disk.clear()

@@ -111,7 +111,7 @@ test('a node alone of three waits, says so, is not ready, and stops when it is t
   const cluster = await MetaCluster.start(context)
   await Promise.all(cluster.nodes.map((node) => cluster.process(node).stop()))
   const alone = await cluster.spawn(1)
-  await alone.untilWritten('waiting for a majority')
+  await alone.untilWritten('waiting for a quorum of the voters')
   const ready = await fetch(`http://127.0.0.1:${alone.httpPort}/health/ready`)
   assert.equal(ready.status, 503)
   assert.equal(await alone.stop(), 0)

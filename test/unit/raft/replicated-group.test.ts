@@ -202,7 +202,7 @@ test('a node that reaches no others waits, says so, and can be stopped', async (
     outcome = error
   })
   await trio.until(() => alone.warnings.length > 0)
-  assert.match(alone.warnings[0] ?? '', /waiting for a majority/)
+  assert.match(alone.warnings[0] ?? '', /waiting for a quorum of the voters/)
   assert.match(alone.host.unready() ?? '', /raft is starting/)
   alone.host.interrupt()
   await trio.until(() => outcome !== undefined)

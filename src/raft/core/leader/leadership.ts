@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a replica does while it leads: heartbeats, reads, changes of the membership, handing over, and stepping down when it is cut off.
+// Leader behaviour: heartbeats, reads, membership changes, leadership transfer, and stepping down without a quorum.
 
 import { type ConfChange, changedConf, encodeConfChange, LEAVE_JOINT } from '../conf-change.ts'
 import type { RaftLog } from '../log.ts'
@@ -31,7 +31,7 @@ export class Leadership {
   readonly reads = new ReadQueue()
   readonly #transfer = new Transfer()
   #heartbeatElapsedTicks = 0
-  /** Where the log ended at the last heartbeat that time has brought. */
+  /** The last log index at the previous periodic heartbeat. */
   #lastIndexAtHeartbeat: LogIndex = 0
 
   constructor(options: LeadershipOptions) {
@@ -47,7 +47,7 @@ export class Leadership {
     return log.term(log.commit) === election.term
   }
 
-  /** The replica is elected. */
+  /** Starts the term after a won election. */
   begin(): void {
     const { log, election, replication } = this.#options
     election.lead()
@@ -56,14 +56,13 @@ export class Leadership {
     log.append(election.term, 'empty', EMPTY)
   }
 
-  /** Its leadership is over. */
   end(): void {
     this.#options.replication.end()
     this.reads.lose()
     this.#transfer.end()
   }
 
-  /** Whether it still leads: it does not when no majority was heard for an election timeout (R14). */
+  /** Returns false if the leader must step down, because no quorum responded within an election timeout. */
   tick(): boolean {
     const { election, membership, replication, timing } = this.#options
     if (membership.isAlone) return true
@@ -95,7 +94,7 @@ export class Leadership {
 
   onHeartbeatResponse(from: NodeId, round: number): void {
     const { replication } = this.#options
-    // A round that was never sent is no answer to any.
+    // Ignore a response to a round that was never sent.
     if (round > this.reads.round) return
     replication.resume(from, round)
     this.#confirmReads()
@@ -107,7 +106,7 @@ export class Leadership {
     return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.ask(log.commit)
   }
 
-  /** Why a change of the membership cannot be proposed now. */
+  /** Why a membership change cannot be proposed now; undefined if it can. */
   confRefusal(change: ConfChange): ConfRefusal | undefined {
     const { log, membership } = this.#options
     if (!this.hasCommittedInTerm) return 'termNotCommitted'
@@ -123,7 +122,7 @@ export class Leadership {
     return entry.index
   }
 
-  /** The end of a joint configuration is not waited for: whoever leads proposes it (R36). */
+  /** Proposes leaving a joint configuration once it is applied. Every leader does so, in case its predecessor failed halfway. */
   leaveJoint(): void {
     const { log, membership } = this.#options
     if (membership.isJoint && !membership.hasUnapplied(log.lastIndex) && this.hasCommittedInTerm && !this.isTransferring) {
@@ -131,17 +130,17 @@ export class Leadership {
     }
   }
 
-  /** A change of the membership has taken effect. Whether this replica may still lead. */
+  /** Handles an applied membership change. Returns whether this replica may still lead. */
   membersChanged(): boolean {
     const { membership, replication } = this.#options
     if (!membership.isVoter) {
-      // The others learn that the change is committed, so that none of them needs this replica to be elected.
+      // Announce the commit index first, so that the remaining voters can elect a leader without this replica.
       replication.heartbeat(this.reads.round)
       return false
     }
     if (!membership.conf.voters.includes(this.#transfer.to)) this.#transfer.end()
     replication.membersChanged()
-    // Of fewer voters, a majority may already have what the majority of more had not.
+    // A smaller quorum may already have entries that the larger one lacked.
     if (replication.commit()) this.#committed()
     this.#confirmReads()
     return true
@@ -158,7 +157,7 @@ export class Leadership {
     return 'started'
   }
 
-  /** Sends what the replicas lack, and the heartbeats that reads are waiting for. */
+  /** Sends missing entries to followers, and the heartbeat round that pending reads need. */
   flush(): void {
     const { replication } = this.#options
     if (replication.isDirty) replication.flush()
@@ -169,7 +168,7 @@ export class Leadership {
     return this.#options.replication.isDirty || this.reads.needsRound
   }
 
-  /** Heartbeats also repair what was lost on the way, so only a group that waits for nothing has fewer of them. */
+  /** Heartbeats also trigger retransmission, so only an idle group sends them less often. */
   get #heartbeatTicks(): number {
     const { log, timing } = this.#options
     const isResting = log.commit === log.lastIndex && log.lastIndex === this.#lastIndexAtHeartbeat && !this.reads.isAsking
@@ -185,7 +184,7 @@ export class Leadership {
   #confirmReads(): void {
     if (!this.reads.isAsking) return
     const { membership, replication } = this.#options
-    // The only voter is the quorum that confirms its leadership, and needs no round for it.
+    // A sole voter is its own quorum and needs no heartbeat round.
     const own = membership.isOnlyVoter ? Number.MAX_SAFE_INTEGER : this.reads.round
     this.reads.confirmTo(replication.confirmedRound(own))
   }

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the leader knows about the log of one replica, its own included, and what it may send to it (R23).
+// The leader's view of one replica's log, its own included, and the flow control for that replica.
 import { assert } from '#base/assert'
 import { INDEX_NONE, type LogIndex } from '../message.ts'
 
 /**
- * 'probe': it is not known where the logs part; one request at a time asks. 'replicate': entries are sent without waiting, within a window.
- * 'snapshot': the log no longer has what it needs, and nothing is sent before it has a snapshot.
+ * 'probe': the point where the logs diverge is unknown, so one request is in flight at a time. 'replicate': entries are pipelined
+ * within a window. 'snapshot': the needed entries are compacted, and replication waits for a snapshot transfer.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
-/** Bounds on what was sent to one replica and not yet acknowledged (R9). */
+/** Limits on unacknowledged appends per replica. */
 export interface InflightLimits {
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
@@ -21,30 +21,30 @@ interface Inflight {
 }
 
 export class Progress {
-  /** Durable there and equal to the leader's log up to here. Never regresses within a term. */
+  /** The replica's log is durable and matches the leader's up to this index. Never decreases within a term. */
   #match: LogIndex = INDEX_NONE
-  /** The first entry it has not been given. Always above `match` (R10). */
+  /** The next entry to send. Always above `match`. */
   #next: LogIndex
   #state: ProgressState = 'probe'
-  /** Probing: a question is out. It is asked again when the replica is heard. */
+  /** A probe is in flight. It is repeated after the next heartbeat response. */
   #paused = false
-  /** Something must be sent even if there is nothing new: what was sent before may be lost. */
+  /** An append must be sent even without new entries, because earlier ones may be lost. */
   #owed = true
   #inflight: Inflight[] = []
   #inflightBytes = 0
-  /** The entry from which on the driver reads for it. */
+  /** First index of the log store read in progress for this replica. */
   #loadingFrom: LogIndex | undefined
-  /** The commit index it was told of. */
+  /** The last commit index sent to the replica. */
   #toldCommit: LogIndex = INDEX_NONE
-  /** The leader's count of requests when `match` was last acknowledged: later ones find a log that reaches it (R46). */
+  /** The request sequence number when `match` last advanced. Any later request must find the log at least that long. */
   #matchedAt = 0
-  /** It has acknowledged so much in an earlier term, and that was committed: it holds it for ever (R46). */
+  /** The highest committed index that the replica acknowledged in an earlier term. Its log can never be shorter. */
   readonly #floor: LogIndex
   #forgetful = false
   #conflicting = false
-  /** Has answered since the last look (R14). */
+  /** The replica has responded since the last quorum check. */
   heard = true
-  /** The last round of heartbeats that it has answered (R28). */
+  /** The last heartbeat round that the replica acknowledged. */
   readRound = 0
 
   constructor(next: LogIndex, floor: LogIndex = INDEX_NONE) {
@@ -57,12 +57,12 @@ export class Progress {
     return this.#match
   }
 
-  /** `match`, of a replica whose word can be counted on. */
+  /** The index that counts towards the commit quorum: `match`, unless the replica is excluded. */
   get counted(): LogIndex {
     return this.isExcluded ? INDEX_NONE : this.#match
   }
 
-  /** What it must hold, as it has acknowledged it in this term or in an earlier one. */
+  /** The highest index that the replica acknowledged in this or an earlier term. */
   get acknowledged(): LogIndex {
     return Math.max(this.#match, this.#floor)
   }
@@ -75,17 +75,17 @@ export class Progress {
     return this.#state
   }
 
-  /** Has lost log that it had acknowledged. It is counted for nothing, and told only that (R46). */
+  /** The replica lost acknowledged entries. It counts towards no quorum and is sent only `logLost` notices. */
   get isForgetful(): boolean {
     return this.#forgetful
   }
 
-  /** Has committed entries that this leader lacks. It is sent nothing for the rest of the term, so that it keeps them. */
+  /** The replica has committed entries that this leader lacks. It is sent nothing for the rest of the term, so that it keeps them. */
   get isConflicting(): boolean {
     return this.#conflicting
   }
 
-  /** Counts towards no quorum. */
+  /** The replica counts towards no quorum. */
   get isExcluded(): boolean {
     return this.#forgetful || this.#conflicting
   }
@@ -103,12 +103,12 @@ export class Progress {
     return this.#inflight.length >= inflightMessagesMax || this.#inflightBytes >= inflightBytesMax
   }
 
-  /** Whether a request without entries is due. */
+  /** Whether an append is due even without entries. */
   owesNews(commit: LogIndex): boolean {
     return this.#owed || this.#state === 'probe' || Math.min(commit, this.#next - 1) > this.#toldCommit
   }
 
-  /** A request with `count` entries was sent, which weigh `bytes`. */
+  /** Records a sent append of `count` entries and `bytes` bytes. */
   sent(count: number, bytes: number, commit: LogIndex): void {
     this.#owed = false
     if (this.#state === 'probe') {
@@ -122,13 +122,13 @@ export class Progress {
     this.#inflightBytes += bytes
   }
 
-  /** It has answered a heartbeat: it is there, and what it was sent before may have been lost. */
+  /** Handles a heartbeat response: the replica is reachable, but earlier appends may have been lost. */
   resume(lastIndex: LogIndex): void {
     this.#paused = false
     if (this.#match < lastIndex) this.#owed = true
   }
 
-  /** Whether the acknowledgement says anything new: one that arrives late or twice does not. `sequence` is the leader's count of requests. */
+  /** Returns false for a stale or duplicate acknowledgement. `sequence` is the leader's current request sequence number. */
   acknowledge(index: LogIndex, sequence = 0): boolean {
     const isNews = index > this.#match
     if (isNews) {
@@ -145,12 +145,12 @@ export class Progress {
     return isNews
   }
 
-  /** It has the log up to `match` for certain, and can be sent what follows. */
+  /** Starts pipelining after `match`. */
   replicate(): void {
     this.#become('replicate', this.#match + 1)
   }
 
-  /** What was sent may be lost: asks where the logs part. */
+  /** Falls back to probing, because sent entries may be lost. */
   probe(): void {
     this.#become('probe', this.#match + 1)
   }
@@ -159,27 +159,27 @@ export class Progress {
     this.#become('snapshot', this.#next)
   }
 
-  /** The transfer of a snapshot has ended. What it has is said by its acknowledgement, or asked when it is heard next. */
+  /** Ends a snapshot transfer. Replication resumes with the replica's next append or heartbeat response. */
   snapshotDone(index: LogIndex | undefined): void {
     this.#become('probe', Math.max(this.#match, index ?? INDEX_NONE) + 1)
     this.#paused = true
   }
 
-  /** Its log has no entry `index` of the leader's, and may be equal up to `probeIndex`. Whether that is news. */
+  /** Handles a rejected append at `index`, whose hint is `probeIndex`. Returns false if the rejection is stale. */
   reject(index: LogIndex, probeIndex: LogIndex): boolean {
     if (this.#state === 'snapshot' || index <= this.#match) return false
     if (this.#state === 'replicate') {
       this.probe()
       return true
     }
-    // Only the question that is out; an older one was answered already.
+    // Only the probe in flight counts.
     if (index !== this.#next - 1) return false
     this.#next = Math.max(Math.min(index, probeIndex + 1), this.#match + 1)
     this.#paused = false
     return true
   }
 
-  /** Whether a refusal that may match up to `probeIndex`, of a request numbered `sequence`, shows that acknowledged log is lost (R46). */
+  /** Whether the rejection of request `sequence`, with hint `probeIndex`, proves that the replica lost acknowledged entries. */
   isAmnesia(probeIndex: LogIndex, sequence: number): boolean {
     return (sequence > this.#matchedAt && probeIndex < this.#match) || probeIndex < this.#floor
   }

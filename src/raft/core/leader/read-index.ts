@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Linearizable reads without a write (R26-R29). A read is numbered by the leader, learns the commit index that stood when it arrived, waits until a
-// majority has said after that moment that it still leads, and is served once the index is applied.
+// ReadIndex: linearizable reads without a log entry. A read records the commit index at its arrival, waits until a quorum acknowledges
+// a later heartbeat round, and is served once that index is applied.
 import { assert } from '#base/assert'
 import type { LogIndex } from '../message.ts'
 
-/** Numbered from 1, increasing, never taken from a caller (R28). */
+/** Assigned by the leader, increasing from 1. Caller-supplied ids could collide. */
 export type ReadNumber = number
 
-/** 'lost': leadership ended before the read was confirmed. Nothing is known; it may be asked again of the leader. */
+/** 'lost': leadership ended before the read was confirmed. The caller may retry at the new leader. */
 export interface ReadResult {
   readonly read: ReadNumber
   readonly kind: 'servable' | 'lost'
@@ -19,23 +19,23 @@ interface IndexedRead {
 }
 
 interface AskedRead extends IndexedRead {
-  /** The round of heartbeats that was sent after the read arrived. */
+  /** The first heartbeat round sent after the read arrived. */
   readonly round: number
 }
 
 export class ReadQueue {
   #lastRead: ReadNumber = 0
-  /** Arrived before an entry of the term was committed, so that the leader's commit index may be behind (R26). */
+  /** Reads that arrived before the term's first commit, when the leader's commit index may still be stale. */
   #held: ReadNumber[] = []
-  /** Wait for a round to be answered. In order of arrival, so neither rounds nor indexes decrease. */
+  /** Reads that wait for a heartbeat round. In arrival order, so neither rounds nor indexes decrease. */
   #asked: AskedRead[] = []
-  /** Known to be of a time when this replica led. In order of arrival. */
+  /** Reads confirmed by a quorum, in arrival order. */
   #confirmed: IndexedRead[] = []
   #lost: ReadNumber[] = []
-  /** The last round that was sent. Never reset, so that it is not used twice in a term. */
+  /** The last round sent. Never reset, so no round is reused within a term. */
   #round = 0
 
-  /** Reads that are waiting, for the limit on them. */
+  /** Number of pending reads. */
   get count(): number {
     return this.#held.length + this.#asked.length + this.#confirmed.length
   }
@@ -44,7 +44,7 @@ export class ReadQueue {
     return this.#round
   }
 
-  /** Whether reads wait for a round to be answered. */
+  /** Whether reads wait for heartbeat responses. */
   get isAsking(): boolean {
     return this.#asked.length > 0
   }
@@ -60,39 +60,41 @@ export class ReadQueue {
     return this.#lastRead
   }
 
-  /** Takes the commit index of this very moment: one read never takes over the index of another (R27). The next round confirms it. */
+  /**
+   * Queues a read for the next round. Each read records its own commit index: reusing an earlier read's index could return stale
+   * state.
+   */
   ask(commit: LogIndex): ReadNumber {
     assert(this.#held.length === 0, 'reads held before the first commit of a term are asked with it')
     this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 })
     return this.#lastRead
   }
 
-  /** Like `ask`, of the only voter, who is the quorum that confirms its leadership. */
+  /** Queues a read on a sole voter, which needs no heartbeat round. */
   confirm(commit: LogIndex): ReadNumber {
     assert(this.#held.length === 0, 'reads held before the first commit of a term are confirmed by it')
     this.#confirmed.push({ read: ++this.#lastRead, index: commit })
     return this.#lastRead
   }
 
-  /** An entry of the leader's term is committed. */
+  /** Queues the held reads once an entry of the leader's term is committed. */
   askHeld(commit: LogIndex): void {
     for (const read of this.#held) this.#asked.push({ read, index: commit, round: this.#round + 1 })
     this.#held = []
   }
 
-  /** A round of heartbeats is sent. */
   nextRound(): number {
     return ++this.#round
   }
 
-  /** A majority has answered this round, or a later one. */
+  /** Confirms the reads up to a round that a quorum has acknowledged. */
   confirmTo(round: number): void {
     let count = 0
     while (count < this.#asked.length && (this.#asked[count] as AskedRead).round <= round) count++
     if (count > 0) this.#confirmed.push(...this.#asked.splice(0, count))
   }
 
-  /** Leadership has ended. A confirmed read stays good: its index was committed while this replica led. */
+  /** Fails the unconfirmed reads when leadership ends. Confirmed reads stay valid. */
   lose(): void {
     for (const { read } of this.#asked) this.#lost.push(read)
     this.#lost.push(...this.#held)
@@ -100,7 +102,7 @@ export class ReadQueue {
     this.#held = []
   }
 
-  /** The reads that are decided. Each is returned once. */
+  /** Removes and returns the reads that are servable or lost. */
   take(applied: LogIndex): readonly ReadResult[] {
     const decided: ReadResult[] = this.#lost.map((read) => ({ read, kind: 'lost' }))
     this.#lost = []

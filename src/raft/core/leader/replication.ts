@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The leader's work: knows what each replica has made durable, from that what is committed, and sends everyone what they lack (R20-R24).
+// Log replication on the leader: tracks each replica's progress, advances the commit index, and sends missing entries.
 import { assert, must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
 import { membersOf } from '../conf-change.ts'
@@ -12,7 +12,7 @@ import { committedIndex, voteResult } from '../quorum.ts'
 import { type InflightLimits, Progress } from './progress.ts'
 
 export interface ReplicationLimits extends InflightLimits {
-  /** Of the entries of one message; one entry is always sent. */
+  /** Maximum entry bytes per message. One entry is always sent, whatever its size. */
   readonly messageBytesMax: number
 }
 
@@ -25,7 +25,7 @@ export interface ReplicationOptions {
   readonly skipsAhead: (node: NodeId) => boolean
 }
 
-/** A snapshot is more work than so many entries. */
+/** Below this many entries, replication is cheaper than a snapshot. */
 const SKIPPED_MIN = 64
 
 const NO_ENTRIES: readonly Entry[] = Object.freeze([])
@@ -42,7 +42,7 @@ export class Replication {
   #isDirty = false
   #forgetful: NodeId[] = []
   #absent: readonly NodeId[] = NOBODY
-  /** What was committed when members were last looked at. */
+  /** The commit index at the previous quorum check. */
   #commitBefore: LogIndex = INDEX_NONE
 
   constructor(options: ReplicationOptions) {
@@ -53,7 +53,7 @@ export class Replication {
     return this.#isDirty
   }
 
-  /** Members that were not heard of before the last look at them, or lacked what was committed a look earlier. */
+  /** Members that, at the last quorum check, were inactive or lacked entries committed one check earlier. */
   get absent(): readonly NodeId[] {
     return this.#absent
   }
@@ -69,7 +69,7 @@ export class Replication {
     return this.#progress.get(node)
   }
 
-  /** A new term of leadership: nothing is known about anybody's log, not even that ours is durable. */
+  /** Starts a term of leadership. All progress is unknown, including how much of the local log is durable. */
   begin(term: Term): void {
     this.#term = term
     this.#sequence = 0
@@ -87,7 +87,7 @@ export class Replication {
     this.#isDirty = false
   }
 
-  /** Takes up new members and forgets those who left. */
+  /** Adds progress for new members and drops that of removed ones. */
   membersChanged(): void {
     const members = membersOf(this.#options.membership.conf)
     const next = this.#options.log.lastIndex + 1
@@ -96,17 +96,17 @@ export class Replication {
     this.#isDirty = true
   }
 
-  /** Forgets what other nodes than these acknowledged in earlier terms. */
+  /** Drops the earlier-term acknowledgements of all nodes except `members`. */
   keepMarksOf(members: readonly NodeId[]): void {
     this.#marks.keepOnly(members)
   }
 
-  /** There is something new to send: entries, or a commit index. */
+  /** Notes that there are new entries or a new commit index to send. */
   touch(): void {
     this.#isDirty = true
   }
 
-  /** `from` has the log durably up to `index`. Whether the commit index moved. */
+  /** Records that `from` has the log durably up to `index`. Returns whether the commit index advanced. */
   acknowledge(from: NodeId, index: LogIndex): boolean {
     assert(index <= this.#options.log.lastIndex, 'nobody acknowledges entries that the leader does not have')
     const progress = this.#progress.get(from)
@@ -125,7 +125,7 @@ export class Replication {
     this.#sendAppend(to, this.#options.log.lastIndex, NO_ENTRIES)
   }
 
-  /** `from` does not have the entry that a request was to follow. */
+  /** Handles an append that `from` rejected because it lacks the preceding entry. */
   reject(from: NodeId, { index, hintIndex, hintTerm, sequence }: AppendResponse): void {
     const progress = this.#progress.get(from)
     if (progress === undefined || progress.isExcluded) return
@@ -136,21 +136,21 @@ export class Replication {
       this.#tellLogLost(from, progress.acknowledged)
       return
     }
-    // Of the entries there that are of a later term than ours at that place, none can be equal; nor of ours that are later than theirs.
+    // Local entries with a term above the hint's cannot match, so the next probe skips them all.
     if (progress.reject(index, this.#options.log.lastOfTerm(hintIndex, hintTerm))) this.#isDirty = true
   }
 
-  /** Commits what a majority has. Whether the commit index moved. */
+  /** Commits the entries that a quorum has. Returns whether the commit index advanced. */
   commit(): boolean {
     const { log, membership } = this.#options
     const committed = committedIndex(membership.voters, (voter) => this.#progress.get(voter)?.counted)
-    // Entries of older terms are never committed by counting, only by an entry of this term above them (R20, Raft paper figure 8).
+    // Entries of older terms are committed only indirectly, by a later entry of this term (Raft paper, figure 8).
     if (log.term(committed) !== this.#term || !log.commitTo(committed)) return false
     this.#isDirty = true
     return true
   }
 
-  /** `from` has answered a heartbeat of that round. */
+  /** Handles a heartbeat response. */
   resume(from: NodeId, round: number): void {
     const progress = this.#progress.get(from)
     if (progress === undefined) return
@@ -160,13 +160,13 @@ export class Replication {
     if (progress.match < this.#options.log.lastIndex || progress.state === 'probe') this.#isDirty = true
   }
 
-  /** The last round of heartbeats that a majority has answered; this replica has answered `own`. */
+  /** The last heartbeat round acknowledged by a quorum. The leader itself counts with round `own`. */
   confirmedRound(own: number): number {
     const { membership, node } = this.#options
     return committedIndex(membership.voters, (voter) => (voter === node ? own : this.#progress.get(voter)?.readRound))
   }
 
-  /** Whether a majority was heard since the last call (R14). */
+  /** Whether a quorum has responded since the last call. */
   checkQuorum(): boolean {
     const { membership, node } = this.#options
     const isHeard = (voter: NodeId): boolean => {
@@ -201,7 +201,7 @@ export class Replication {
     if (progress?.state === 'snapshot') progress.snapshotDone(index)
   }
 
-  /** The entries that were asked for by a load. */
+  /** Sends the entries that an `EntryLoad` requested. */
   loaded(to: NodeId, entries: readonly Entry[]): void {
     const progress = this.#progress.get(to)
     const { log, limits } = this.#options
@@ -210,31 +210,34 @@ export class Replication {
     if (progress === undefined || first === undefined || last === undefined || progress.loadingFrom !== first.index) return
     progress.endLoad()
     this.#isDirty = true
-    // An acknowledgement may have come meanwhile that says it has them already, or the log may have been compacted or replaced.
+    // Meanwhile the follower may have acknowledged them, or the log may have been compacted or replaced.
     const isWanted = progress.next === first.index && !progress.isPaused && !progress.isFull(limits)
     if (isWanted && log.term(first.index - 1) !== undefined && log.term(last.index) === last.term) this.#send(to, progress, entries)
   }
 
-  /** It is tried again when the replica is heard. */
+  /** The load is retried after the replica's next response. */
   loadFailed(to: NodeId): void {
     this.#progress.get(to)?.endLoad()
   }
 
-  /** Replicas that have lost what they had acknowledged. Each is named once. */
+  /** Returns the replicas newly found to have lost acknowledged entries. */
   takeForgetful(): readonly NodeId[] {
     const forgetful = this.#forgetful
     this.#forgetful = []
     return forgetful
   }
 
-  /** Whether a candidate has less than it had acknowledged to this replica when that led; it is told. `term` is that of the candidate when it asked. */
+  /**
+   * Whether a candidate's log is shorter than it once acknowledged to this replica; if so, notifies the candidate. `term` is the
+   * candidate's term at the time of its request.
+   */
   accuses(from: NodeId, lastIndex: LogIndex, term: Term): boolean {
     if (!this.#marks.isLost(from, lastIndex, term)) return false
     this.#tellLogLost(from, this.#marks.indexOf(from))
     return true
   }
 
-  /** A replica that has lost log hears of nothing else, as often as it would hear of its leader: it may have started anew. */
+  /** A replica that lost entries gets a `logLost` notice in place of every heartbeat, since it may have restarted. */
   heartbeat(round: number): void {
     const { node, log, outbox } = this.#options
     for (const [to, progress] of this.#progress) {
@@ -249,7 +252,7 @@ export class Replication {
     }
   }
 
-  /** Sends everyone what they lack, as far as their windows allow. */
+  /** Sends missing entries to all followers, as far as their windows allow. */
   flush(): void {
     this.#isDirty = false
     for (const [to, progress] of this.#progress) if (to !== this.#options.node) this.#sendWhatIsDue(to, progress)
@@ -265,7 +268,7 @@ export class Replication {
         return
       }
       const hasNews = next <= last && !progress.isFull(limits)
-      // A probe asks first and reads later: what it asks for may turn out not to be needed.
+      // A probe loads nothing from the store, because the follower may turn out not to need those entries.
       if (hasNews && next < log.heldFrom && progress.state === 'replicate') {
         progress.startLoad()
         outbox.load({ to, from: next, end: Math.min(log.heldFrom, last + 1) })
@@ -279,25 +282,22 @@ export class Replication {
   }
 
   /**
-   * The last entry that a replica is to be sent now. A broker node has no vote and no disk, so it can do nothing with an entry that is not committed: one message brings
-   * both the entry and its commit. Larger amounts go ahead all the same, since they may have left memory once they are applied.
+   * The last index to send to a replica now. A broker node has no vote and no disk, so it gets entries only once they are committed,
+   * which saves a message. A large uncommitted backlog is sent early anyway, because it may leave memory once applied.
    */
   #lastDue(to: NodeId): LogIndex {
     const { log, limits } = this.#options
     return isBrokerNode(to) && log.uncommittedBytes <= limits.messageBytesMax ? log.commit : log.lastIndex
   }
 
-  /**
-   * Whether the replica has nothing and would not learn from the log who the first members were. A group that one node began alone does not have them in an
-   * entry; others learn them with a snapshot.
-   */
+  /** Whether an empty replica needs a snapshot to learn the initial members. A group started by a single node has them in no entry. */
   #isStranger(to: NodeId, next: LogIndex): boolean {
     if (next > INDEX_NONE + 1) return false
     const first = membersOf(this.#options.log.start.conf)
     return first.length > 0 && !first.includes(to)
   }
 
-  /** Whether the replica needs none of the entries that come next, which would have to be read again. */
+  /** Whether the replica may skip old entries that would have to be read from the store. */
   #isFarBehind(to: NodeId, next: LogIndex): boolean {
     const { log, skipsAhead } = this.#options
     return next < log.heldFrom && log.commit - next > SKIPPED_MIN && skipsAhead(to)
@@ -332,14 +332,14 @@ export class Replication {
     this.#options.outbox.send({ kind: 'logLost', from: this.#options.node, to, term: this.#term, index })
   }
 
-  /** Only for those who are there: a snapshot is too much work to be sent to nobody. */
+  /** Snapshots are expensive, so only an active replica gets one. */
   #startSnapshot(to: NodeId, progress: Progress): void {
     if (!progress.heard) return
     progress.awaitSnapshot()
     this.#options.outbox.snapshot(to)
   }
 
-  /** After an acknowledgement: what waited for it can go. */
+  /** Resumes replication after an acknowledgement. */
   #followUp(progress: Progress): void {
     const { log } = this.#options
     const isReached = progress.match >= log.start.index

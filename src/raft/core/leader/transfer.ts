@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The hand-over of leadership to a chosen voter (R37): proposals stop, it is brought up to date, and told to campaign at once. If it does not take
-// over within an election timeout, everything goes on as before.
+// State of a leadership transfer: proposals stop, the target voter catches up and is told to campaign. The transfer is aborted if the
+// target is not elected within an election timeout.
 import { NODE_NONE, type NodeId } from '../message.ts'
 
 export class Transfer {
   #to: NodeId = NODE_NONE
   #elapsedTicks = 0
 
-  /** NODE_NONE while leadership is not being handed over. */
+  /** The target, or NODE_NONE. */
   get to(): NodeId {
     return this.#to
   }
@@ -25,7 +25,7 @@ export class Transfer {
     this.#to = NODE_NONE
   }
 
-  /** Gives up after `ticksMax`. */
+  /** Aborts the transfer after `ticksMax`. */
   tick(ticksMax: number): void {
     if (this.isUnderWay && ++this.#elapsedTicks >= ticksMax) this.end()
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a replica comes to lead: when it stands for election, whom it asks, and what it answers to others who ask (R12-R18).
+// Leader election: when a replica campaigns, and how it handles votes and pre-votes.
 import type { Answer } from '../answer.ts'
 import type { RaftLog } from '../log.ts'
 import type { Membership } from '../membership.ts'
@@ -34,18 +34,21 @@ export class Candidacy {
     this.#options = options
   }
 
-  /** Time has passed for a replica that does not lead. */
+  /** Advances the election timer of a non-leader. */
   tick(): void {
     const { election, guard, membership } = this.#options
     election.tick()
     if (election.leader === NODE_NONE) guard.tick()
-    // The only voter does not wait for a leader to be heard: there is no other that could lead.
+    // A sole voter need not wait for the timeout: no other node can lead.
     if (membership.isOnlyVoter) {
       if (election.role !== 'candidate') this.campaign(false)
     } else if (election.isTimedOut && this.#mayStand) this.#preCampaign()
   }
 
-  /** Stands for election at once; `transfer` when the leader itself has asked for it. Without effect when it may not lead, or stands already. */
+  /**
+   * Starts an election without a pre-vote. `transfer`: the leader requested it. Ignored if the replica is ineligible or already
+   * campaigning.
+   */
   campaign(transfer: boolean): void {
     const { node, log, election, membership, outbox } = this.#options
     if (!this.#mayStand || election.role === 'candidate' || election.role === 'leader') return
@@ -63,7 +66,7 @@ export class Candidacy {
     guard.observe(from, { lastIndex, lastTerm })
     const mayVote = term > election.term || (term === election.term && election.canVoteFor(from))
     const granted = mayVote && !this.isRejoining && log.isCoveredBy(lastIndex, lastTerm) && this.#guardAllows({ lastIndex, lastTerm })
-    // Granted, it speaks of the term to come; refused, it teaches a candidate that is behind the term of now (R13).
+    // A grant echoes the future term. A refusal carries the current one, so that a stale candidate learns it.
     const { commit, commitTerm } = log
     answer({ kind: 'preVoteResponse', from: node, to: from, term: granted ? term : election.term, granted, commit, commitTerm })
   }
@@ -71,15 +74,15 @@ export class Candidacy {
   onPreVoteResponse({ from, term, granted, commit, commitTerm }: PreVoteResponse): void {
     const { log, election, membership } = this.#options
     if (election.role !== 'preCandidate' || (granted && term !== election.term + 1)) return
-    // What is committed is so whoever says it. Without this, voters that have been removed could refuse a candidate for ever that has in its
-    // log, and does not know to be committed, the change which removed them.
+    // Accept the commit index from any voter. Otherwise removed voters could block a candidate for ever that has their removal in its
+    // log but does not know that it is committed.
     if (log.term(commit) === commitTerm) log.commitTo(commit)
     const result = election.count(from, granted, membership.voters)
     if (result === 'won') this.campaign(false)
     else if (result === 'lost') election.stepDown()
   }
 
-  /** A learner votes too: it may have become a voter without knowing it yet (R18). */
+  /** A learner votes too: it may have been promoted without knowing it yet. */
   onVoteRequest({ from, term, lastIndex, lastTerm, transfer }: VoteRequest): void {
     const { node, log, election, answer } = this.#options
     // The target of a transfer has the whole log of the leader.
@@ -89,7 +92,7 @@ export class Candidacy {
     answer({ kind: 'voteResponse', from: node, to: from, term, granted })
   }
 
-  /** Whether it is elected. */
+  /** Returns whether the election is won. */
   onVoteResponse({ from, granted }: VoteResponse): boolean {
     const { election, membership } = this.#options
     if (election.role !== 'candidate') return false
@@ -98,7 +101,7 @@ export class Candidacy {
     return result === 'won'
   }
 
-  /** A voter whose configuration is that of its commit index, and whose state is that of its log (R18). */
+  /** Only a voter with no pending snapshot and no committed but unapplied membership change may campaign. */
   get #mayStand(): boolean {
     const { log, membership } = this.#options
     return membership.isVoter && !this.isRejoining && log.installing === undefined && !membership.hasUnapplied(log.commit)
@@ -109,7 +112,7 @@ export class Candidacy {
     return this.#options.log.commit < this.#options.rejoinIndex
   }
 
-  /** Asks whether it would be elected, before it disturbs anybody (R13). */
+  /** Starts a pre-vote, so that a replica that cannot win does not disrupt the group. */
   #preCampaign(): void {
     const { node, log, election, membership, outbox } = this.#options
     election.preCampaign()

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Terms, votes, roles and the election timer of one replica (R10, R12, R16). What a role does with its log is elsewhere.
+// The term, vote, role and election timer of one replica.
 import { assert } from '#base/assert'
 import { NODE_NONE, type NodeId, type Term } from '../message.ts'
 import { type VoteResult, type VoterSets, voteResult } from '../quorum.ts'
 
-/** A 'preCandidate' asks whether it would be elected, before it disturbs anybody with a new term (R13). */
+/** A 'preCandidate' collects pre-votes before it increments the term. */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
-/** How long a follower waits for a leader, drawn anew whenever the role changes. */
+/** Picks a randomized election timeout in ticks. Called again after each role change. */
 export type DrawTimeout = () => number
 
 export class Election {
@@ -16,11 +16,11 @@ export class Election {
   readonly #backoffMax: () => number
   #role: Role = 'follower'
   #term: Term
-  /** Who got this replica's vote in `term`; given once. */
+  /** The candidate voted for in `term`. */
   #vote: NodeId
   #leader: NodeId = NODE_NONE
   readonly #votes = new Map<NodeId, boolean>()
-  /** Drawn when it is first asked for: who waits for nobody draws nothing. */
+  /** Picked lazily, so a replica that never waits consumes no randomness. */
   #timeoutTicks: number | undefined
   /** The timeout is the short one that follows the loss of a leader. */
   #isHurried = false
@@ -48,17 +48,16 @@ export class Election {
     return this.#vote
   }
 
-  /** NODE_NONE while nobody is known to lead this term. */
+  /** NODE_NONE while the leader of this term is unknown. */
   get leader(): NodeId {
     return this.#leader
   }
 
-  /** Since the timer was reset. */
   get elapsedTicks(): number {
     return this.#elapsedTicks
   }
 
-  /** Whether it is time to stand for election. */
+  /** Whether the election timeout has expired. */
   get isTimedOut(): boolean {
     this.#timeoutTicks ??= this.#drawTimeout()
     const backoff = this.#termsWithoutLeader < 2 ? 1 : Math.min(2 ** (this.#termsWithoutLeader - 1), this.#backoffMax())
@@ -73,14 +72,14 @@ export class Election {
     this.#elapsedTicks = 0
   }
 
-  /** Gives up whatever it was in an older term. The vote of the new one is free. A follower goes on waiting as long as it has (R16). */
+  /** Becomes a follower in a later term, with no vote cast. An existing follower's timer keeps running. */
   follow(term: Term): void {
     assert(term > this.#term, 'a replica joins only later terms')
     this.#open(term, NODE_NONE)
     if (this.#role !== 'follower') this.#become('follower')
   }
 
-  /** The leader is gone: `ticks` more are waited, and not a whole timeout. */
+  /** Forgets a leader that has exited, and shortens the remaining timeout to `ticks`. */
   loseLeader(ticks: number): void {
     assert(this.#role === 'follower', 'only a follower has a leader to lose')
     this.#leader = NODE_NONE
@@ -88,13 +87,13 @@ export class Election {
     this.#isHurried = true
   }
 
-  /** Gives up its role in this term: it has lost, or leads no more. */
+  /** Becomes a follower within the same term. */
   stepDown(): void {
     this.#leader = NODE_NONE
     this.#become('follower')
   }
 
-  /** Somebody else leads this term. */
+  /** Follows the leader of this term and resets the timer. */
   acceptLeader(leader: NodeId): void {
     assert(this.#role !== 'leader' && (this.#leader === NODE_NONE || this.#leader === leader), 'a term has one leader')
     if (this.#role !== 'follower') this.#become('follower')
@@ -103,7 +102,7 @@ export class Election {
     this.#waitAnew()
   }
 
-  /** Asks for votes in the next term without opening it. Term and vote stay as they are. */
+  /** Starts a pre-vote. Term and vote are unchanged. */
   preCampaign(): void {
     assert(this.#role !== 'leader', 'a leader does not campaign against itself')
     this.#leader = NODE_NONE
@@ -111,26 +110,26 @@ export class Election {
     this.#votes.set(this.#node, true)
   }
 
-  /** Opens a term and votes for itself. The vote counts when it comes back through `count`, durable. */
+  /** Increments the term and votes for itself. The vote is tallied by `count` once it is durable. */
   campaign(): void {
     assert(this.#role !== 'leader', 'a leader does not campaign against itself')
     this.#open(this.#term + 1, this.#node)
     this.#become('candidate')
   }
 
-  /** Whether a replica may have this one's vote, as far as terms and votes say (R12). */
+  /** Whether term and vote allow voting for the candidate. Logs are compared by the caller. */
   canVoteFor(candidate: NodeId): boolean {
     return this.#vote === candidate || (this.#vote === NODE_NONE && this.#leader === NODE_NONE)
   }
 
-  /** A vote given to another is waiting for what it does: the timer begins anew (R16). */
+  /** Casts the vote and resets the election timer. */
   grant(candidate: NodeId): void {
     assert(this.canVoteFor(candidate), 'a vote is given once in a term')
     this.#vote = candidate
     this.#waitAnew()
   }
 
-  /** A voter's first answer is the one that counts. */
+  /** Tallies a vote. Only a voter's first response counts. */
   count(from: NodeId, granted: boolean, voters: VoterSets): VoteResult {
     assert(this.#role === 'candidate' || this.#role === 'preCandidate', 'only a candidate counts votes')
     if (!this.#votes.has(from)) this.#votes.set(from, granted)
@@ -144,7 +143,7 @@ export class Election {
     this.#termsWithoutLeader = 0
   }
 
-  /** Somebody has taken the place of a leader that was lost, or is about to: that one has a whole timeout. */
+  /** Restarts the timer, restoring the full timeout if it was shortened. */
   #waitAnew(): void {
     this.#elapsedTicks = 0
     if (this.#isHurried) this.#timeoutTicks = undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From a batch to the bytes of one frame. Entry data is summed once and never copied.
+// Encodes a batch as one frame. Entry data is checksummed once and never copied.
 import { assert } from '#base/assert'
 import { writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
@@ -23,21 +23,24 @@ const FRAME_BYTES_MAX = 0x7fff_ffff
 const VOTE_BYTES = 8
 
 export interface EncodedFrame {
-  /** Header, table, and the data of the records that are no entries, which come first. */
+  /** The header, the record table and the data of non-entry records. */
   readonly head: Buffer
   /** All of the frame: `head`, then the data of the entries. */
   readonly buffers: readonly Buffer[]
   readonly length: number
 }
 
-/** Where a frame goes: known only when it is about to be written. */
+/** The header fields that are known only just before the frame is written. */
 export interface FramePlace {
   readonly position: LogPosition
   readonly durable: LogPosition
   readonly previous: number
 }
 
-/** Encodes all but what `sealFrame` adds. `keeps` says whether the entries after a start stay; `first` adds a record of that kind. */
+/**
+ * Encodes everything except what `sealFrame` adds. `keeps` tells whether entries survive a new log start; `first` adds a
+ * `RECORD.first`.
+ */
 export function encodeFrame(
   kind: FrameKind,
   writes: readonly GroupWrite[],

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The mark of a clean end: a file that says where the log ended when it was closed. While it is there, a log that ends elsewhere is damaged,
-// whatever its tail looks like. It is removed, durably, before the first write.
+// The clean-shutdown marker: a file that records where the log ended when it was closed. While it exists, a log that ends elsewhere is
+// corrupt, even if its tail looks torn. It is durably removed before the first write.
 //
 //   clean := magic u32 | version u32 | position u64 | chain u32 | crc u32
 import { readUint64, writeUint64 } from '#base/binary/bytes'
@@ -35,7 +35,10 @@ export class CleanEndFile {
     this.#newPath = `${directory}/clean.new`
   }
 
-  /** `names` are those in the directory. Undefined when the last end was not clean. Rejects with dataDamaged when the file is not what was written: it only ever gets its name whole. */
+  /**
+   * `names`: the directory's files. Undefined after an unclean shutdown. The file is renamed into place, so invalid content means
+   * corruption and rejects with dataDamaged.
+   */
   async read(names: readonly string[]): Promise<CleanEnd | undefined> {
     if (!names.includes(NAME)) return undefined
     const file = await this.#disk.open(this.#path, 'open')
@@ -51,12 +54,11 @@ export class CleanEndFile {
     }
     throw new PlatformError(
       ERROR_CODES.dataDamaged,
-      `${this.#disk.fullPath(this.#path)}, which says where the log ended, is damaged. Check the disk. Remove the file to accept the log as far as its own checksums vouch for it.`,
+      `${this.#disk.fullPath(this.#path)}, which says where the log ended, is corrupt. Check the disk. Remove the file to accept the log as far as its own checksums vouch for it.`,
       { detail: { path: this.#disk.fullPath(this.#path) } },
     )
   }
 
-  /** Writes it, durably. */
   async write({ position, chain }: CleanEnd): Promise<void> {
     const bytes = Buffer.alloc(BYTES)
     bytes.writeUInt32BE(MAGIC, 0)
@@ -73,7 +75,6 @@ export class CleanEndFile {
     await this.#disk.syncDirectory(this.#directory)
   }
 
-  /** Removes it, durably. */
   async remove(): Promise<void> {
     await this.#disk.remove(this.#path)
     await this.#disk.syncDirectory(this.#directory)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A log in files, the write-ahead log of a node or its segment logs: all groups in one stream of frames, one write and one fsync for a batch (D1, D7). What the bytes are is in
-// frame.ts, how they are read back in check/recover.ts, and why in docs/decisions/log-files.md.
+// The file-based log store, used for the write-ahead log and the segment logs. All groups share one stream of frames, with one write
+// and one fsync per batch (D1, D7). See frame.ts for the format, check/recover.ts for recovery, and docs/decisions/log-files.md for
+// the reasons.
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -40,21 +41,24 @@ import { WrittenAhead } from './written-ahead.ts'
 export interface FileLogOptions {
   /** Where the files are, relative to the data directory. */
   readonly directory: string
-  /** Batches that one file holds before the next is begun; a larger batch has a file to itself. 64 MiB by default, 1 GiB at most. */
+  /** The size at which a segment rolls; a larger batch gets a segment to itself. Default 64 MiB, maximum 1 GiB. */
   readonly segmentBytes?: number
   /** Time without writes after which the log is marked durable on the disk. 100 ms by default. */
   readonly idleMs?: number
-  /** Where the data of a damaged entry comes from. Without it such an entry stays damaged, and keeps the log from being opened where it has to be read at the start. */
+  /** The source for repairing corrupt entries. Without it, such an entry stays unreadable, and `open` fails if recovery scans it. */
   readonly copies?: EntryCopies
-  /** Returns the CRC-32C of the data of an entry, for an owner that knows a quicker way to it than through all bytes. */
+  /** Computes the CRC-32C of an entry's data, for owners that can derive it without reading every byte. */
   readonly checksumOf?: (data: Buffer) => number
-  /** Shared by many stores, so that only some of them have files in use at a time. A read may wait for a change, to mend an entry, so each kind has its own. */
+  /**
+   * Concurrency limits shared by many stores, which bound their open files. Reads have their own limit, because a repairing read waits
+   * for a write.
+   */
   readonly slots?: { readonly changes: Slots; readonly reads: Slots }
 }
 
 const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
 const IDLE_MS_DEFAULT = 100
-/** Of entries that are read at once to find damaged ones. */
+/** Bytes read at once while searching for corrupt entries. */
 const MEND_BYTES = 1024 * 1024
 
 export class FileLogStore implements LogStore {
@@ -71,20 +75,20 @@ export class FileLogStore implements LogStore {
   readonly #pages = new IndexPages()
   readonly #table = new GroupTable()
   readonly #ahead = new WrittenAhead((batch) => this.#appendAhead(batch))
-  /** Ascending and dense; the last one is written to. */
+  /** Contiguous and ascending. The last one is the active segment. */
   #segments: Segment[] = []
   /** Crc of the last header written: the next frame carries it. */
   #chain = 0
   /** Everything before this position is durable. */
   #durable: LogPosition = 0
-  /** The clean end is on the disk and must go before the first write. */
+  /** The clean-shutdown marker exists and must be removed before the first write. */
   #cleanEndStands = false
   /** The disk itself shows that the whole log is durable. */
   #marked = true
   #state: 'new' | 'open' | 'closed' = 'new'
-  /** Why nothing is accepted any more (R48). */
+  /** The I/O error after which every operation fails. */
   #failure: unknown
-  /** What has the files to itself at the moment: a write, a mark, a reclaim or the close. Never rejects. */
+  /** The running exclusive operation: a write, mark, reclaim or close. Never rejects. */
   #busy: Promise<void> | undefined
   #idleTimer: Timer | undefined
   #lastWriteMs = 0
@@ -112,7 +116,7 @@ export class FileLogStore implements LogStore {
     this.#state = 'open'
     return this.#alone(async () => {
       const names = await this.#disk.list(this.#directory)
-      // What has files in it was made durable before them.
+      // A non-empty directory was synced before its files were created.
       if (names.length === 0) await this.#disk.makeDirectory(this.#directory)
       const clean = await this.#cleanEnd.read(names)
       const recovered = await recover({
@@ -151,7 +155,7 @@ export class FileLogStore implements LogStore {
         await synced
       }
       this.#ahead.onWriteOver()
-      // Not before: entries become readable when they are as durable as they were asked to be.
+      // Entries become readable only after the requested sync.
       if (frame !== undefined) this.#table.apply(frame.head)
       this.#armIdleTimer()
     })
@@ -165,7 +169,7 @@ export class FileLogStore implements LogStore {
     return encodeFrame(FRAME.batch, batch, this.#table.keeps, undefined, this.#checksumOf)
   }
 
-  /** A new file is begun only by a write that has the files to itself. */
+  /** Never rolls the segment, which needs exclusive access. */
   #appendAhead(batch: readonly GroupWrite[]): Promise<Buffer> | undefined {
     const frame = this.#encode(batch)
     if (this.#failure !== undefined || this.#isFullFor(frame)) return undefined
@@ -205,7 +209,7 @@ export class FileLogStore implements LogStore {
     return must(entry, 'a read returns one entry at least').data
   }
 
-  /** Writes the data of a damaged entry again, where it was, if another node has it. The file is pinned. */
+  /** Overwrites a corrupt entry in place with a peer's copy, if there is one. The caller pins the segment. */
   async #mend(group: GroupId, piece: Piece): Promise<Buffer | undefined> {
     const { segment, position, entry } = piece
     const data = await this.#copies?.fetch(group, entry.index, (copy) => isWhole(piece, copy))
@@ -264,7 +268,7 @@ export class FileLogStore implements LogStore {
     return this.#alone(async () => {
       const needed = this.#firstNeeded()
       if (needed === this.#segments[0]) return
-      // The log says where it begins before it begins there: else a file that is missing could not be told from one that was freed (L28).
+      // Record the new first segment before deleting older ones, so that recovery can tell a lost file from a reclaimed one.
       const frame = encodeFrame(FRAME.batch, [], this.#table.keeps, needed.base)
       await this.#append(frame)
       await this.#sync()
@@ -287,7 +291,7 @@ export class FileLogStore implements LogStore {
     })
   }
 
-  /** Of each closed segment at most one place, and its index. Entries that are damaged are refused to readers whether or not this has found them. */
+  /** Reports at most one flaw per closed segment and one per index. Reads verify entries independently of this. */
   async scrub(pace: Pace): Promise<LogScrub> {
     this.#checkUsable()
     const damaged: LogDamage[] = []
@@ -308,7 +312,7 @@ export class FileLogStore implements LogStore {
     return { damaged, verified }
   }
 
-  /** Reads the entries of a closed segment, whereby those are mended that can be. Whether there is anything to mend them with. */
+  /** Reads all entries of a closed segment, which repairs the corrupt ones. Returns false if there are no peers to repair from. */
   async #mendAll(segment: Segment, pace: Pace): Promise<boolean> {
     if (this.#copies === undefined) return false
     for (const { group, from, to } of this.#table.entriesIn(segment))
@@ -319,7 +323,7 @@ export class FileLogStore implements LogStore {
           index += entries.length
         }
       } catch (error) {
-        // Retention has been here, or nobody has a copy now: the next round tries again.
+        // Retention removed the entries, or no peer has them now. The next scrub retries.
         if (!isPlatformError(error, ERROR_CODES.dataDamaged) && !isPlatformError(error, ERROR_CODES.offsetOutOfRange)) throw error
       }
     return true
@@ -331,7 +335,7 @@ export class FileLogStore implements LogStore {
         new Promise((release) => {
           resolve({ copy: copySegments(this.#segments), release })
         })
-      // All stores are held at once, and no file is in use for it.
+      // Takes no slot: all stores are held at once, and holding does no I/O.
       this.#alone(held, false).catch(reject)
     })
   }
@@ -377,7 +381,7 @@ export class FileLogStore implements LogStore {
     return size > openingEnd && size - openingEnd + frame.length > this.#segmentBytes
   }
 
-  /** Begins a new file, so that what it needs is durable when it is used: old data, file, name (L15). */
+  /** Starts a new segment. The old data, the new file and its directory entry become durable in that order. */
   async #roll(): Promise<void> {
     await this.#removeCleanEnd()
     await this.#sync()
@@ -428,7 +432,7 @@ export class FileLogStore implements LogStore {
     this.#durable = end
   }
 
-  /** Appends a frame that shows the frames before it to have been durable, so that damage to the last of them is not taken for a torn write. */
+  /** Appends a frame that proves the earlier ones durable, so that corruption of the last one is not mistaken for a torn write. */
   #mark(): Promise<void> {
     return this.#alone(async () => {
       await this.#sync()
@@ -438,7 +442,7 @@ export class FileLogStore implements LogStore {
     })
   }
 
-  /** One timer serves all writes: it looks at the time of the last one when it fires. */
+  /** One timer serves all writes: when it fires, it checks the time of the last one. */
   #armIdleTimer(): void {
     this.#lastWriteMs = this.#clock.monotonic()
     if (!this.#marked && this.#idleTimer === undefined) this.#idleTimer = this.#clock.after(this.#idleMs, this.#onIdleTimer)
@@ -455,7 +459,7 @@ export class FileLogStore implements LogStore {
 
   readonly #onMarkFailed = (error: unknown): void => assert(this.#failure === error, 'a mark that fails poisons the store')
 
-  /** Runs one piece of work that changes the files, after those before it. If it fails, everything after it does (R48). */
+  /** Runs a file-changing operation after all earlier ones. A failure poisons the store. */
   async #alone<T>(work: () => Promise<T>, takesSlot = true): Promise<T> {
     while (this.#busy !== undefined) await this.#busy
     this.#checkUsable()

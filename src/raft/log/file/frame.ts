@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The bytes of the log: segments of frames of records. One write is one frame, so it is there whole or not at all.
+// The log file format: segments contain frames, and frames contain records. One write is one frame, which makes it atomic.
 //
 //   segment := segment header, opening frame, frame*
 //   segment header := magic u32 | version u32 | base u64 | previous u32 | crc u32                                            24 bytes
@@ -8,14 +8,14 @@
 //   table   := record*                                                                                                        44 bytes
 //   record  := kind u8, 3 zeros | group u32 | term u64 | index u64 | length u32 | crc u32                                     32 bytes
 //   data    := the bytes of each record, in the order of the table
-//   conf    := members, members?        the second only while a change is under way: outgoing voters, and which of them become learners
+//   conf    := members, members?        the second only during joint consensus: outgoing voters, and which of them become learners
 //   members := voters u32 | learners u32 | node id u64*
 //
-// A position is a byte's place in the endless stream that the segments cut into files, headers included. `crc` covers the header before it,
-// `table crc` the table, and the crc of a record its data: a chain of checksums in which each byte is summed once, and which lets one record be verified
-// alone. `previous` is the crc of the header before (R44), so no frame can be missing, repeated or from elsewhere. `durable` is the position up to which the log
-// was known to be synced when the frame was written: what tells a torn write, which lies above it, from damage, which lies below (R45).
-// Integers are big-endian. Zeros parse as nothing: a magic is not zero, and neither is the checksum of zeros.
+// A position is a byte offset in the concatenation of all segments, headers included. `crc` covers the header, `table crc` the table,
+// and a record's crc its data, so each byte is checksummed once and a record can be verified alone. `previous` is the crc of the
+// preceding header, which exposes missing, repeated and foreign frames. `durable` is the position known to be synced when the frame
+// was written: a bad frame above it may be a torn write, while one below it is corruption. Integers are big-endian. Zeros never parse,
+// because neither the magic nor the checksum of zeros is zero.
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import type { EntryKind } from '../../core/message.ts'
@@ -24,7 +24,7 @@ export const SEGMENT_MAGIC = 0x524d514c // 'RMQL'
 export const SEGMENT_VERSION = 1
 export const SEGMENT_HEADER_BYTES = 24
 
-/** What a half of a conf has before its node ids: the lengths of its two lists. */
+/** The two list lengths that precede the node ids in `members`. */
 export const CONF_FIXED_BYTES = 8
 
 export const FRAME_MAGIC = 0x524d5146 // 'RMQF'
@@ -37,9 +37,12 @@ export type LogPosition = number
 export const FRAME = {
   /** What one call of `write` added. */
   batch: 1,
-  /** First frame of a segment: the start and hard state of every group, so that older segments are not needed for them. A group that it does not name is gone. */
+  /**
+   * The first frame of a segment. It repeats every group's start and hard state, so older segments are not needed for them. A group
+   * that it omits is deleted.
+   */
   opening: 2,
-  /** No records: says that what is before it is durable. */
+  /** An empty frame that proves the preceding ones durable. */
   mark: 3,
 } as const
 
@@ -53,11 +56,11 @@ export const RECORD = {
   hardState: 4,
   /** term, index, data = conf. The entries after the index stay. */
   startKeeping: 5,
-  /** The same, and no entry stays: the log was replaced by a snapshot. */
+  /** Like `startKeeping`, but discards all entries: a snapshot replaced the log. */
   startClearing: 6,
   /** index = position of the first segment that is still needed. */
   first: 7,
-  /** The group is gone: nothing before this record is of any use to it. */
+  /** Deletes the group and all its earlier records. */
   dropped: 8,
 } as const
 
@@ -100,7 +103,7 @@ export interface FrameHeader {
   readonly crc: number
 }
 
-/** The header at the beginning of `bytes`, or undefined when there is none that its checksum vouches for. */
+/** Undefined unless `bytes` starts with a frame header whose checksum matches. */
 export function decodeFrameHeader(bytes: Buffer): FrameHeader | undefined {
   if (bytes.length < FRAME_HEADER_BYTES || bytes.readUInt32BE(FRAME_AT.magic) !== FRAME_MAGIC) return undefined
   const crc = bytes.readUInt32BE(FRAME_AT.crc)
@@ -134,7 +137,7 @@ export function encodeSegmentHeader(base: LogPosition, previous: number): Buffer
   return bytes
 }
 
-/** Undefined when the bytes are no segment header that its checksum vouches for. */
+/** Undefined unless `bytes` starts with a segment header whose checksum matches. */
 export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES || bytes.readUInt32BE(0) !== SEGMENT_MAGIC) return undefined
   const crc = bytes.readUInt32BE(20)
@@ -144,8 +147,8 @@ export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | undefined {
 
 const SEGMENT_NAME = /^\d{20}\.log$/
 
-/** The name says the position of the first byte, in digits that sort. */
+/** A segment is named after its first position, zero-padded so that names sort. */
 export const segmentName = (base: LogPosition): string => `${String(base).padStart(20, '0')}.log`
 
-/** The base that a file name says; undefined for files that are no segments. */
+/** The inverse of `segmentName`. Undefined for other files. */
 export const segmentBase = (name: string): LogPosition | undefined => (SEGMENT_NAME.test(name) ? Number(name.slice(0, 20)) : undefined)

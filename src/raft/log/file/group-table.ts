@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the log says, in memory: every group with its hard state, its start and where its entries are. Frames are applied to it from their encoded
-// table, the same way when they are written and when they are recovered, so the two cannot differ.
+// The in-memory view of a log: each group's hard state, start and entry locations. Writing and recovery both apply encoded frames to
+// it through the same code, so they cannot disagree.
 import { assert, must } from '#base/assert'
 import { readUint64 } from '#base/binary/bytes'
 import { type ConfState, type GroupId, HARD_STATE_NONE, type LogIndex, type LogStart, START_NONE, type Term } from '../../core/message.ts'
@@ -20,7 +20,7 @@ import { GroupEntries } from './index/group-entries.ts'
 import { decodeIndex, decodeIndexHead, encodeIndex, type StoredGroup } from './index/segment-index.ts'
 import type { Segment } from './segment.ts'
 
-/** A group without what only the files have. */
+/** A recovered group without its membership entries, which must be read from the files. */
 export type RecoveredLog = Omit<RecoveredGroup, 'confEntries'>
 
 export class GroupLog {
@@ -28,9 +28,9 @@ export class GroupLog {
   readonly entries = new GroupEntries()
   hardState = HARD_STATE_NONE
   start = START_NONE
-  /** A frame has named it. Before, its first write is under way and may never be there. */
+  /** False while the group's first write is in flight. */
   isWritten = false
-  /** The write that last named this group: a batch names it once. */
+  /** The number of the last batch that named this group, to detect duplicates within a batch. */
   turn = 0
 
   constructor(group: GroupId) {
@@ -65,7 +65,7 @@ export class GroupTable {
   /** Whether the entries after the start of this write stay. */
   readonly keeps = ({ group, start }: GroupWrite): boolean => start !== undefined && this.#groups.get(group)?.keepsEntries(start) === true
 
-  /** Asserts what every caller owes: dense entries that join the log, each group once. */
+  /** Asserts that a batch names each group once and leaves no gap in its log. */
   check(writes: readonly GroupWrite[]): void {
     const turn = ++this.#turn
     for (const { group, entries, hardState, start, dropped } of writes) {
@@ -88,7 +88,7 @@ export class GroupTable {
     }
   }
 
-  /** Takes over a frame, of which `head` is the header, the table and the data of all records but entries. */
+  /** Applies a frame. `head` is its header, table and non-entry data. */
   apply(head: Buffer): void {
     const records = head.readUInt32BE(FRAME_AT.records)
     const position = readUint64(head, FRAME_AT.position)
@@ -100,7 +100,7 @@ export class GroupTable {
     if (head.readUInt8(FRAME_AT.kind) === FRAME.opening) this.#dropUnnamed(head, records)
   }
 
-  /** Indexes of files before this one may tell of groups that were dropped since. */
+  /** Indexes of earlier segments may list groups that have been dropped since. */
   #dropUnnamed(opening: Buffer, records: number): void {
     const named = new Set<GroupId>()
     for (let record = 0, at = FRAME_HEADER_BYTES; record < records; record++, at += RECORD_BYTES)
@@ -108,13 +108,13 @@ export class GroupTable {
     for (const group of this.#groups.keys()) if (!named.has(group)) this.#groups.delete(group)
   }
 
-  /** Writes that repeat the hard state and start of every group, by group id. Not of one whose first write comes after them: if that is lost, there is no such group. */
+  /** The content of an opening frame, ordered by group id. It omits groups whose first write is still in flight and may be lost. */
   state(): readonly GroupWrite[] {
     const written = this.#sorted().filter(({ isWritten }) => isWritten)
     return written.map(({ group, hardState, start }) => ({ group, entries: [], hardState, start }))
   }
 
-  /** The index of the segment that is written to, which is to be closed and whose last frame has the crc `chain`. */
+  /** Encodes the index of the active segment before it is closed. `chain` is the crc of its last frame. */
   encodeIndex({ base, size, headerCrc }: Segment, chain: number, pause: () => Promise<void>): Promise<Buffer> {
     return encodeIndex(
       { base, size, headerCrc, chain },
@@ -125,7 +125,7 @@ export class GroupTable {
     )
   }
 
-  /** Takes over the index of a closed segment. False, and nothing is changed, when it is not the index of that segment. */
+  /** Loads a closed segment's index. Returns false, changing nothing, if it does not match the segment. */
   adopt(segment: Segment, index: Buffer, chain: number): boolean {
     const { base, size, headerCrc } = segment
     const groups = decodeIndex(index, { base, size, headerCrc, chain })
@@ -133,7 +133,7 @@ export class GroupTable {
     return groups !== undefined
   }
 
-  /** The same for the index that was just made of the segment. */
+  /** Loads an index that was just encoded, without verifying its pages. */
   adoptMade(segment: Segment, index: Buffer, chain: number): void {
     const { base, size, headerCrc } = segment
     const groups = decodeIndexHead(index, { base, size, headerCrc, chain })
@@ -145,7 +145,7 @@ export class GroupTable {
     for (const stored of groups) this.#obtain(stored.group).entries.adopt(segment, stored)
   }
 
-  /** Ends a recovery. Returns what was recovered, or a sentence on entries that the log should hold and does not. */
+  /** Finishes recovery. Returns the groups, or a description of missing entries. */
   settle(): readonly RecoveredLog[] | string {
     const recovered: RecoveredLog[] = []
     for (const { group, hardState, start, entries } of this.#sorted()) {
@@ -173,7 +173,7 @@ export class GroupTable {
     return holders
   }
 
-  /** What the places of entries take. An estimate. */
+  /** Estimated size of the entry indexes. */
   get memoryBytes(): number {
     let bytes = 0
     for (const { entries } of this.#groups.values()) bytes += entries.memoryBytes
@@ -211,7 +211,7 @@ export class GroupTable {
     if (entryKindOf(kind) !== undefined) {
       const { entries } = log
       if (index <= entries.last) entries.truncateFrom(index)
-      // Only in a recovery, where the entries before may be in a segment that is gone because nobody needs them. `settle` has the last word.
+      // A gap occurs only during recovery, after a reclaimed segment. `settle` verifies that the entries are not needed.
       else if (index > entries.last + 1) entries.reset(index - 1)
       entries.append(kind, term, framePosition + dataAt, head.readUInt32BE(at + RECORD_AT.length), head.readUInt32BE(at + RECORD_AT.crc))
     } else if (kind === RECORD.hardState) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pieces of entries from the files, in few disk reads. They are not verified here: whoever asks for a piece has a checksum of it, and no other bytes are looked at.
+// Reads byte ranges of entries, coalesced into few disk reads. The caller verifies them with its own checksums.
 import { must } from '#base/assert'
 import type { EntryPiece } from '../../log-store.ts'
 import { damaged } from './damage.ts'
@@ -10,14 +10,14 @@ import { ROW_BYTES } from './index/segment-index.ts'
 import type { ReadSource } from './read.ts'
 import { type Segment, segmentAt } from './segment.ts'
 
-/** Reading this much that nobody asked for is cheaper than another call. */
+/** Reading across a gap of this size is cheaper than another system call. */
 const GAP_BYTES_MAX = 64 * 1024
-/** Bounds one disk read: what is passed over stays in the cache of the processor. */
+/** Keeps one read, gaps included, within the CPU cache. */
 const RUN_BYTES_MAX = 256 * 1024
-/** Disk reads under way at once. */
+/** Concurrent disk reads. */
 const RUNS_MAX = 8
 
-/** Bytes of a segment that are read at once, and the pieces among them: `count` from number `first` on. */
+/** One disk read, covering `count` pieces starting with number `first`. */
 interface Run {
   readonly segment: Segment
   readonly start: number
@@ -26,7 +26,7 @@ interface Run {
   count: number
 }
 
-/** The pieces: at least one, of entries that ascend and that the log holds. */
+/** `pieces` must be non-empty, in ascending order and within the log. */
 export async function readPieces(
   { segments, pages }: ReadSource,
   { entries }: GroupLog,
@@ -35,7 +35,7 @@ export async function readPieces(
   const { recent } = entries
   const from = must(pieces[0], 'a read names at least one piece').index
   const to = (pieces.at(-1) as EntryPiece).index + 1
-  // Which files these are is decided, and they are pinned, in one turn: what happens to the log meanwhile cannot touch this read.
+  // Segments are selected and pinned synchronously, so later log changes cannot affect this read.
   const stretches = entries.stretches(from, to).map((stretch) => ({ ...stretch }))
   const offsets: number[] = []
   const recentPlan = new Plan(pieces, offsets)
@@ -57,11 +57,11 @@ export async function readPieces(
   }
 }
 
-/** Pieces in the order in which they are read, joined to runs. */
+/** Coalesces pieces into runs. */
 class Plan {
   readonly runs: Run[] = []
   readonly #pieces: readonly EntryPiece[]
-  /** Of each piece in its segment. */
+  /** Each piece's offset in its segment. */
   readonly #offsets: number[]
 
   constructor(pieces: readonly EntryPiece[], offsets: number[]) {
@@ -69,13 +69,12 @@ class Plan {
     this.#offsets = offsets
   }
 
-  /** Adds the piece at a place of the list; its entry is at `entryOffset` of the segment. */
+  /** Adds piece number `at`, whose entry starts at `entryOffset` in the segment. */
   add(at: number, segment: Segment, entryOffset: number, entryLength: number): void {
     const piece = this.#pieces[at] as EntryPiece
     const start = entryOffset + piece.offset
     const end = start + piece.length
-    if (end > entryOffset + entryLength)
-      throw damaged(segment.fullPath, start, `entry ${piece.index} is too short for what is looked for in it`)
+    if (end > entryOffset + entryLength) throw damaged(segment.fullPath, start, `entry ${piece.index} is too short for the requested range`)
     this.#offsets[at] = start
     const run = this.runs.at(-1)
     if (run?.segment !== segment || start < run.end || start - run.end > GAP_BYTES_MAX || end - run.start > RUN_BYTES_MAX)
@@ -87,7 +86,7 @@ class Plan {
   }
 }
 
-/** Adds the pieces from `from` on that are in a stretch. Returns the place of the next one. */
+/** Adds the pieces from number `from` on that lie in the range. Returns the number of the next piece. */
 async function planStretch(plan: Plan, pages: IndexPages, stretch: Stretch, pieces: readonly EntryPiece[], from: number): Promise<number> {
   let at = from
   while (at < pieces.length && (pieces[at] as EntryPiece).index <= stretch.last) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Entries from the files: neighbours in one disk read, and each verified against the checksum that memory, or the index of a closed
-// segment, has kept since it was written, so that neither rot nor a misdirected write is taken for data (E6).
+// Reads entries, coalescing neighbours into one disk read. Each is verified against the checksum in the index rather than the one
+// beside it, which detects misdirected writes as well as bit rot.
 
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
@@ -13,18 +13,18 @@ import type { IndexPages } from './index/index-pages.ts'
 import { ROW_BYTES, termAt } from './index/segment-index.ts'
 import { type Segment, segmentAt } from './segment.ts'
 
-/** Reading this much that nobody asked for is cheaper than another call. */
+/** Reading across a gap of this size is cheaper than another system call. */
 const GAP_BYTES_MAX = 16 * 1024
 /** Bounds what one disk read allocates, unless a single entry is larger. */
 const RUN_BYTES_MAX = 1024 * 1024
 
 /**
- * Entries of this size on average are each read into a buffer of their own. The C library maps new pages for every buffer of 128 KiB and more (D-115),
- * and that costs more than the read; smaller ones it takes from memory that it has.
+ * Entries of at least this average size get separate buffers. malloc maps fresh pages for buffers of 128 KiB or more, which costs more
+ * than the read (D-115).
  */
 const APART_BYTES_MIN = 16 * 1024
 
-/** An entry as it must be. */
+/** The location and expected checksum of an entry. */
 export interface Piece {
   readonly entry: Omit<Entry, 'data'>
   readonly segment: Segment
@@ -39,11 +39,10 @@ interface Run {
   readonly pieces: Piece[]
 }
 
-/** What a read is made from. */
 export interface ReadSource {
   readonly segments: readonly Segment[]
   readonly pages: IndexPages
-  /** Resolves with the data of a damaged entry, from elsewhere; with undefined when there is none. */
+  /** Fetches a peer's copy of a corrupt entry, if there is one. */
   readonly mend?: (piece: Piece) => Promise<Buffer | undefined>
 }
 
@@ -55,7 +54,7 @@ export async function readEntries(
   to: LogIndex,
   bytesMax: number,
 ): Promise<readonly Entry[]> {
-  // What is read is decided and the files are pinned in one turn: what happens to the log meanwhile cannot touch this read.
+  // The read is planned and its segments are pinned synchronously, so later log changes cannot affect it.
   const stretches = log.entries.stretches(from, to).map((stretch) => ({ ...stretch }))
   const recent = recentPieces(segments, log, from, to, bytesMax)
   const pinned = new Set([...stretches, ...recent].map(({ segment }) => segment))
@@ -75,7 +74,7 @@ export async function readEntries(
   }
 }
 
-/** Pieces in the order in which they are read, joined to runs. */
+/** Coalesces pieces into runs. */
 class Plan {
   readonly runs: Run[] = []
   full = false
@@ -88,7 +87,7 @@ class Plan {
     this.#bytesMax = bytesMax
   }
 
-  /** Adds the next piece, or is full. */
+  /** Adds the next piece, or sets `full` if it does not fit. */
   add(piece: Piece): void {
     const { segment, position, length } = piece
     this.#bytes += length
@@ -142,7 +141,7 @@ async function planStretch(plan: Plan, pages: IndexPages, stretch: Stretch, from
   }
 }
 
-/** What the file has where each piece should be. */
+/** Reads the unverified bytes of each piece. */
 async function storedBytesOf({ segment, pieces }: Run): Promise<readonly Buffer[]> {
   const start = pieces[0]!.position
   const last = pieces[pieces.length - 1]!
@@ -178,6 +177,5 @@ async function readRun(run: Run, into: Entry[], mend: ReadSource['mend']): Promi
   }
 }
 
-/** Whether these are the bytes that were written. */
 export const isWhole = ({ length, crc }: Pick<Piece, 'length' | 'crc'>, data: Buffer): boolean =>
   data.length === length && crc32c(data) === crc

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The segments of a log as they are now. They stay open, and so readable, also when the log has given them up: nothing is copied on the disk.
+// A point-in-time view of a log's segments. Pinning keeps them readable even after they are reclaimed, so no data is copied.
 import type { DiskFile } from '#base/port/disk'
 import type { CopiedFile, LogCopy } from '../../log-store.ts'
 import type { Segment } from './segment.ts'

@@ -11,11 +11,9 @@ export class Segment {
   /** The full path, for messages. */
   readonly fullPath: string
   readonly file: DiskFile
-  /** Where its index is, once it is closed. */
   readonly indexPath: string
-  /** The index, open as long as the segment is: only a closed segment has one. */
+  /** The open index file. Only a closed segment has one. */
   index: DiskFile | undefined
-  /** Bytes of the index. */
   indexSize = 0
   /** Bytes of the file that belong to the log. */
   size: number

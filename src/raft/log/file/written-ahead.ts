@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Entries that go into the file while the write before theirs is being synced (D-236). On the disk they are ordinary frames that are not durable yet. Their own
-// write leaves them out, and its sync covers them.
+// Pipelines log writes: appends the next write's entries while the current write is being synced (D-236). On disk they are ordinary,
+// unsynced frames. The write that they belong to skips them, and its sync makes them durable.
 import { must } from '#base/assert'
 import type { GroupId, LogIndex, Term } from '../../core/message.ts'
 import type { GroupWrite } from '../../log-store.ts'
 
-/** Appends a frame, and resolves with its head. Undefined when the frame is not begun. */
+/** Appends a frame and resolves with its head. Returns undefined if the store declines. */
 export type AppendAhead = (batch: readonly GroupWrite[]) => Promise<Buffer> | undefined
 
 const changesAnything = ({ entries, hardState, start, dropped }: GroupWrite): boolean =>
@@ -13,26 +13,26 @@ const changesAnything = ({ entries, hardState, start, dropped }: GroupWrite): bo
 
 export class WrittenAhead {
   readonly #append: AppendAhead
-  /** Of each group, the last entry that was written ahead of its next write. */
+  /** Per group, the last entry written ahead. */
   readonly #last = new Map<GroupId, { readonly index: LogIndex; readonly term: Term }>()
   #offered: readonly GroupWrite[] = []
   #heads: Buffer[] = []
   /** Never rejects. */
   #underWay: Promise<void> | undefined
   #failure: { readonly error: unknown } | undefined
-  /** Of the write under way. */
+  /** The phase of the current write. */
   #phase: 'none' | 'appending' | 'syncing' = 'none'
 
   constructor(append: AppendAhead) {
     this.#append = append
   }
 
-  /** Nothing was begun since the last `settle`. */
+  /** No frame was started since the last `settle`. */
   get isSettled(): boolean {
     return this.#underWay === undefined && this.#heads.length === 0 && this.#failure === undefined
   }
 
-  /** A write begins. Returns what is left to write of its batch. */
+  /** Starts a write, and returns the part of its batch that was not written ahead. */
   onWrite(batch: readonly GroupWrite[]): readonly GroupWrite[] {
     this.#phase = 'appending'
     if (this.#last.size === 0) return batch
@@ -41,14 +41,14 @@ export class WrittenAhead {
     return rest
   }
 
-  /** Replaces the offer before it. One that comes between two writes is dropped: after the next write it would undo newer entries. */
+  /** Replaces the previous offer. An offer between writes is dropped, because it could later overwrite newer entries. */
   offer(batch: readonly GroupWrite[]): void {
     if (this.#phase === 'none') return
     this.#offered = batch
     this.#begin()
   }
 
-  /** The frame of the write under way is in the file, and its sync has begun. */
+  /** The current write's frame is appended and its sync has started. */
   onSyncing(): void {
     this.#phase = 'syncing'
     this.#begin()
@@ -72,7 +72,10 @@ export class WrittenAhead {
     return batch.map((write) => this.#withoutWritten(write)).filter(changesAnything)
   }
 
-  /** Two logs with an entry of the same index and term are the same up to it. Otherwise, and with a new start, all is written and replaces what went ahead. */
+  /**
+   * By the log matching property, an equal index and term prove an equal prefix. Otherwise, or with a new start, everything is written
+   * again.
+   */
   #withoutWritten(write: GroupWrite): GroupWrite {
     const { group, entries, start } = write
     const last = this.#last.get(group)

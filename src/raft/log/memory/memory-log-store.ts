@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A log store of which nothing survives: for groups whose data may be lost with the node, and for tests.
+// An in-memory log store, for ephemeral groups and tests.
 import { assert, must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import { PlatformError } from '#base/error'
@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type Entry, type GroupId, INDEX_NONE, type LogIndex, type LogStart, type Term } from '../../core/message.ts'
 import type { EntryPiece, GroupWrite, LogPressure, LogStore, RecoveredGroup } from '../../log-store.ts'
 
-/** What an entry costs beside its bytes: its objects, and those of its buffer. An estimate, without which many small entries would go far over any bound. */
+/** Estimated heap overhead per entry. Without it, many small entries would far exceed any size limit. */
 const ENTRY_OVERHEAD_BYTES = 320
 
 const costOf = ({ data }: Entry): number => data.length + ENTRY_OVERHEAD_BYTES
@@ -35,7 +35,7 @@ class MemoryLog {
     return index === this.#startIndex ? this.#startTerm : this.entry(index)?.term
   }
 
-  /** Discards the entry's index and all after it, then adds the entry (R4). */
+  /** Appends an entry, replacing any at or above its index. */
   append(entry: Entry): void {
     assert(entry.index > this.#startIndex && entry.index <= this.last + 1, 'entries follow on the log without a gap')
     while (this.last >= entry.index) this.bytes -= costOf(this.#entries.pop()!)
@@ -100,7 +100,7 @@ export class MemoryLogStore implements LogStore {
     return pieces.map(({ index, offset, length }) => {
       const { data } = must(log.entry(index), 'a log has no gap')
       if (offset + length > data.length)
-        throw new PlatformError(ERROR_CODES.dataDamaged, `entry ${index} of group ${group} is too short for what is looked for in it`)
+        throw new PlatformError(ERROR_CODES.dataDamaged, `entry ${index} of group ${group} is too short for the requested range`)
       return data.subarray(offset, offset + length)
     })
   }
@@ -113,7 +113,7 @@ export class MemoryLogStore implements LogStore {
     throw new PlatformError(ERROR_CODES.offsetOutOfRange, `read entries [${from}, ${to}) of group ${group}: the log holds ${held}`)
   }
 
-  /** Everything after a start is held, so every group with entries holds something. */
+  /** Every group that has entries pins memory. */
   pressure(): LogPressure {
     let bytes = 0
     let freedBytes = 0

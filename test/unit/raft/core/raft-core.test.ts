@@ -32,7 +32,7 @@ test('one ready at a time, each advanced once', () => {
   assert.equal(replica.core.hasReady(), false)
   assert.throws(() => replica.core.ready(), /advanced before the next/)
   replica.core.advance()
-  assert.throws(() => replica.core.advance(), /only a ready that was given out/)
+  assert.throws(() => replica.core.advance(), /only a ready that was taken/)
 })
 
 test('a state machine that is behind holds back proposers by what it keeps in memory (M8)', () => {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether one flipped bit explains a wrong checksum.
+// Detects whether a single flipped bit explains a checksum mismatch.
 //
-// A torn write and a flipped bit both end in a checksum that does not match, and only the first may be cut off (R45). CRC is linear: flipping a bit
-// of the message changes the checksum by an amount that depends on nothing but the bit's distance from the end. So the difference of the two
-// checksums either is that amount for some bit, or the bit is innocent. n bits cost n shifts, and a torn piece of n bits is
-// taken for a flipped one with probability n / 2^32: an error towards stopping, never towards forgetting. Where the torn piece is but zeros and one bit, the place of the bit tells.
+// A torn write and a bit flip both cause a mismatch, but only a torn write may be truncated. CRC is linear: flipping one bit changes
+// the checksum by a value that depends only on the bit's distance from the end, so n bits can be tested with n shifts. A torn range of
+// n bits is mistaken for a flip with probability n / 2^32, which errs towards refusing to start rather than losing data. If the lost
+// range was all zeros except one bit, the caller decides by that bit's position.
 
 /** Castagnoli's polynomial, bits reversed, as in #base/crc32c. */
 const POLYNOMIAL = 0x82f63b78
@@ -13,7 +13,7 @@ const POLYNOMIAL = 0x82f63b78
 export const isSingleBitFlip = (computed: number, stored: number, length: number): boolean =>
   flippedByte(computed, stored, length) !== undefined
 
-/** Offset of the byte that has the bit; `length` when it is one of the checksum. Undefined when no single bit explains it. */
+/** The offset of the flipped byte, or `length` if the flip is in the checksum. Undefined if no single bit explains the mismatch. */
 export function flippedByte(computed: number, stored: number, length: number): number | undefined {
   const difference = (computed ^ stored) | 0
   if (difference === 0) return undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the bytes at a place of a segment are the frame that belongs there, and if not, whether an interrupted write can have left them (R45).
+// Verifies the frame at a segment offset, and classifies a bad one as a possible torn write or certain corruption.
 import { crc32c } from '#base/binary/crc32c'
 import type { DiskFile } from '#base/port/disk'
 import {
@@ -20,7 +20,7 @@ import {
 import { flippedByte, isSingleBitFlip } from './bit-damage.ts'
 
 const WINDOW_BYTES = 1024 * 1024
-/** The smallest piece that a disk writes whole or not. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512
 const MAGIC_BYTES = Buffer.from([FRAME_MAGIC >>> 24, (FRAME_MAGIC >>> 16) & 0xff, (FRAME_MAGIC >>> 8) & 0xff, FRAME_MAGIC & 0xff])
 
@@ -47,24 +47,24 @@ export class Window {
   }
 }
 
-/** Why the bytes are not what belongs there. */
+/** A failed verification. */
 export interface Flaw {
-  /** An interrupted write can have left this. Otherwise it is damage for certain. */
+  /** A torn write could explain it. Otherwise it is certainly corruption. */
   readonly torn: boolean
   readonly text: string
   /** Offset from which frames that were written later could be found. */
   readonly searchFrom: number
-  /** The frame, when nothing is wrong with it but the data of entries: what they are is known all the same. */
+  /** The frame, if only entry data is corrupt, so that indexes and terms are still known. */
   readonly frame?: Frame
 }
 
 export interface Frame {
   readonly header: FrameHeader
-  /** What GroupTable.apply takes. */
+  /** The input of `GroupTable.apply`. */
   readonly head: Buffer
 }
 
-/** What the frame at an offset must say. */
+/** The segment base and checksum chain that a frame must match. */
 export interface Expected {
   readonly base: LogPosition
   readonly previous: number
@@ -75,7 +75,7 @@ const wrong = (text: string): Flaw => ({ torn: false, text, searchFrom: 0 })
 
 export const isFlaw = <T extends object>(result: T | Flaw): result is Flaw => 'torn' in result
 
-/** The header of a segment, if it has one. Whether it is the right one is for the caller to judge. */
+/** Decodes a segment header. The caller checks that it belongs to this file. */
 export async function inspectSegmentHeader(window: Window): Promise<SegmentHeader | Flaw> {
   const bytes = await window.bytes(0, SEGMENT_HEADER_BYTES)
   if (bytes.length < SEGMENT_HEADER_BYTES) return torn('the file ends inside its header', 0)
@@ -102,7 +102,7 @@ export async function inspectFrame(window: Window, offset: number, expected: Exp
   }
   const headBytes = measureHead(header, table)
   if (typeof headBytes === 'string') return wrong(headBytes)
-  // Copied, because the window moves on while the data is summed.
+  // Copied, because the window advances while the data is checksummed.
   const head = Buffer.from(await window.bytes(offset, headBytes))
   return (await inspectData(window, offset, header, head)) ?? { header, head }
 }
@@ -126,7 +126,7 @@ async function inspectHeader(window: Window, offset: number, { base, previous }:
   return header
 }
 
-/** Bytes of the header, the table and the data of the records that are no entries; or what contradicts the format. */
+/** The size of the header, table and non-entry data, or a description of a format violation. */
 function measureHead(header: FrameHeader, table: Buffer): number | string {
   let end = FRAME_HEADER_BYTES + table.length
   let headEnd = end
@@ -186,8 +186,8 @@ async function checksum(window: Window, start: number, length: number): Promise<
 }
 
 /**
- * Offset of a frame from `from` on that was written after the log was durable beyond `position`: proof that what is broken there had been synced.
- * The header alone is believed, because a torn frame proves the same. -1 when there is none.
+ * Searches from `from` for a frame written after `position` was durable, which proves that the bad bytes there had been synced. A
+ * valid header is enough, even of a torn frame. Returns its offset, or -1.
  */
 export async function findWitness(window: Window, from: number, base: LogPosition, position: LogPosition): Promise<number> {
   for (let at = from; at + FRAME_HEADER_BYTES <= window.size; ) {

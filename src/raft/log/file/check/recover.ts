@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the files to the table of groups, verifying every byte of what may not be durable (L26); of closed segments their indexes vouch. All that can be wrong is found before anything is changed; what is then
-// changed may be interrupted anywhere and done again.
+// Crash recovery: rebuilds the group table from the log files. Every byte that may not have been durable is verified; closed segments
+// are loaded from their indexes. All checks finish before any file changes, and the repair is idempotent.
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -18,13 +18,13 @@ const COPY_BYTES = 1024 * 1024
 
 export interface LogDirectory {
   readonly path: string
-  /** What is in it. */
+  /** The file names in the directory. */
   readonly names: readonly string[]
 }
 
 export interface Recovered {
   readonly groups: readonly RecoveredLog[]
-  /** Ascending and dense; empty when there is no log yet. The last one is written to. */
+  /** Contiguous and ascending; empty for a new log. The last one is the active segment. */
   readonly segments: Segment[]
   /** Crc that the next frame carries as `previous`. */
   readonly chain: number
@@ -33,7 +33,10 @@ export interface Recovered {
   readonly tornTail: TornTail | undefined
 }
 
-/** Reads the log of a directory into an empty table: the last file, and the indexes of those before it, which are made again when they are not right. Rejects with dataDamaged, having changed nothing, when bytes are not what was written; with copies elsewhere, unless these are the data of entries alone. */
+/**
+ * Loads a log into an empty table, and rebuilds invalid indexes. Rejects with dataDamaged, without changing anything, on corruption.
+ * With `hasCopies`, corruption of entry data alone is tolerated.
+ */
 export const recover = (options: RecoveryOptions): Promise<Recovered> => new Recovery(options).run()
 
 export interface RecoveryOptions {
@@ -49,13 +52,12 @@ export interface RecoveryOptions {
 class Recovery {
   readonly #disk: Disk
   readonly #directory: string
-  /** In the directory. */
   readonly #names: readonly string[]
   readonly #table: GroupTable
   readonly #clean: CleanEnd | undefined
   readonly #indexes: IndexFiles
   readonly #hasCopies: boolean
-  /** Indexes that were missing, or not right. */
+  /** Rebuilt indexes that still have to be written. */
   readonly #newIndexes: { readonly segment: Segment; readonly bytes: Buffer }[] = []
   /** All segments found, then those of the log. */
   #segments: Segment[] = []
@@ -65,7 +67,7 @@ class Recovery {
   #marked = false
   /** Offset at which the last segment is cut, if it has a torn tail. */
   #cutAt: number | undefined
-  /** The last segment, if it was being created when the process ended. Nothing in it can have been promised. */
+  /** The last segment, if a crash interrupted its creation. Nothing in it was acknowledged. */
   #abandoned: Segment | undefined
 
   constructor({ disk, directory, table, clean, indexes, hasCopies }: RecoveryOptions) {
@@ -110,7 +112,7 @@ class Recovery {
     }
   }
 
-  /** How many segments are followed by one that was certainly begun: those before were complete and durable by then (L15). */
+  /** Counts the segments that have a fully created successor, and so were complete and durable. */
   async #countClosed(): Promise<number> {
     const last = this.#segments[this.#segments.length - 1]
     if (last === undefined) return 0
@@ -120,7 +122,7 @@ class Recovery {
     return Math.max(0, this.#segments.length - (isBegun ? 1 : 2))
   }
 
-  /** Takes the index of a closed segment in place of its frames. False when the segment must be read: then that shows what is wrong. */
+  /** Loads a closed segment from its index. Returns false if the segment has to be scanned instead. */
   async #adopt(segment: Segment, next: Segment): Promise<boolean> {
     const header = await inspectSegmentHeader(new Window(segment.file, Math.min(segment.size, SEGMENT_HEADER_BYTES)))
     const nextHeader = await inspectSegmentHeader(new Window(next.file, Math.min(next.size, SEGMENT_HEADER_BYTES)))
@@ -175,8 +177,8 @@ class Recovery {
   }
 
   /**
-   * Undefined where the log ends: what an interrupted write can have left there is cut. Everything else is damage (R45). A replica goes on with it only if it still knows which
-   * entries it has, so that it votes and counts as before, and other nodes have their data.
+   * Handles a bad frame. Returns undefined for a torn tail, which is truncated. Corruption throws, unless it affects only entry data
+   * that peers have: the replica then still knows its indexes and terms, so it can vote as before.
    */
   async #accept(window: Window, segment: Segment, isLast: boolean, offset: number, flaw: Flaw): Promise<Frame | undefined> {
     const damage = await this.#damageIn(window, segment, isLast, offset, flaw)
@@ -190,7 +192,7 @@ class Recovery {
     return undefined
   }
 
-  /** Why a flaw is damage for certain; undefined when an interrupted write can have left it. */
+  /** Why a flaw is certainly corruption. Undefined if a torn write could explain it. */
   async #damageIn(window: Window, segment: Segment, isLast: boolean, offset: number, flaw: Flaw): Promise<string | undefined> {
     if (!flaw.torn) return flaw.text
     if (!isLast) return `${flaw.text}, and later files follow`
@@ -199,7 +201,7 @@ class Recovery {
     return witness === -1 ? undefined : `${flaw.text}, and the frame at byte ${witness} was written after it had been synced`
   }
 
-  /** The log must begin where its newest record of that says, and end where a clean end says. */
+  /** The log must start where its newest `first` record says, and end where the clean-shutdown marker says. */
   #checkEnds(found: readonly Segment[]): void {
     const last = this.#segments[this.#segments.length - 1]
     const { first } = this.#table
@@ -251,13 +253,13 @@ class Recovery {
     this.#segments = this.#segments.filter((segment) => segment.base >= this.#table.first)
     for (const { segment, bytes } of this.#newIndexes) if (segment.base >= this.#table.first) await this.#indexes.write(segment, bytes)
     await this.#indexes.removeOthers(this.#segments.slice(0, -1), this.#names)
-    // After a clean end all names are durable.
+    // After a clean shutdown the directory is already synced.
     if (this.#clean === undefined || unneeded.length > 0) await this.#disk.syncDirectory(this.#directory)
   }
 
   /**
-   * Makes durable what was read. The part that was not durable for certain is written again, byte for byte: after a failed sync its pages
-   * can be in the cache, called clean and be nowhere else, and then a sync alone would do nothing (R48).
+   * Rewrites and syncs the part of the log that may not be durable. After a failed fsync, the kernel can mark pages clean that never
+   * reached the disk, so another fsync alone would do nothing.
    */
   async #writeAgain(segment: Segment): Promise<void> {
     for (let at = Math.max(0, this.#durable - segment.base); at < segment.size; ) {
@@ -274,7 +276,7 @@ class Recovery {
   }
 }
 
-/** The segments from the last gap on: before it can be what was left of segments that nobody needs, and whether that is so is said by the log itself. */
+/** The segments after the last gap. Earlier ones may be leftovers of an interrupted reclaim, which `#checkEnds` verifies. */
 function withoutGaps(segments: readonly Segment[]): Segment[] {
   let from = 0
   for (let at = 1; at < segments.length; at++) if (segments[at - 1]!.end !== segments[at]!.base) from = at

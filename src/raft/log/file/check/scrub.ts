@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads what nobody reads, so that rot is found while other copies are still whole (L29): closed segments frame by frame, and their indexes. Changes nothing.
+// Verifies a closed segment and its index, so that bit rot is found while other replicas are still intact. Read-only.
 import type { Pace } from '../../../log-store.ts'
 import { SEGMENT_HEADER_BYTES } from '../frame.ts'
 import { decodeIndex } from '../index/segment-index.ts'
@@ -9,12 +9,12 @@ import { inspectFrame, inspectSegmentHeader, isFlaw, Window } from './inspect.ts
 export interface FileFlaw {
   /** The full path, for the operator. */
   readonly path: string
-  /** In the file; of an index, 0. */
+  /** The file offset; 0 for an index file. */
   readonly offset: number
   readonly text: string
 }
 
-/** The first damage of a closed segment, and that of its index, if there is any. The segment is pinned. */
+/** Returns the first flaw of the segment and that of its index, if any. The caller pins the segment. */
 export async function scrubSegment(segment: Segment, indexFullPath: string, pace: Pace): Promise<readonly FileFlaw[]> {
   const found: FileFlaw[] = []
   const window = new Window(segment.file, segment.size)
@@ -36,7 +36,6 @@ export async function scrubSegment(segment: Segment, indexFullPath: string, pace
   const bytes = await index?.read(0, await index.size())
   await pace(bytes?.length ?? 0)
   const isWhole = bytes !== undefined && decodeIndex(bytes, { base, size, headerCrc, chain: segment.endCrc }) !== undefined
-  if (!isWhole)
-    found.push({ path: indexFullPath, offset: 0, text: 'the index is not what was written; it is made again at the next start' })
+  if (!isWhole) found.push({ path: indexFullPath, offset: 0, text: 'the index is corrupt; it is rebuilt at the next start' })
   return found
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the entries of one group are in the file that is written to: 25 bytes of memory for each, so that terms and positions never cost a read.
+// The index of one group's entries in the active segment. It takes 25 bytes per entry, so terms and positions never cost a disk read.
 import { assert } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
 import type { LogIndex, Term } from '../../../core/message.ts'
@@ -7,10 +7,9 @@ import type { LogPosition } from '../frame.ts'
 import type { TermStart } from './segment-index.ts'
 
 const CAPACITY_MIN = 16
-/** What an entry takes in memory. */
 const ENTRY_BYTES = 25
 
-/** A dense run of entries, (base, last]. Positions rise with the index, because an entry that is written anew discards all after it. */
+/** Indexes the contiguous entries (base, last]. Positions increase with the index, because rewriting an entry discards all later ones. */
 export class EntryIndex {
   #base: LogIndex = 0
   #count = 0
@@ -36,7 +35,7 @@ export class EntryIndex {
     return ENTRY_BYTES * this.#positions.length
   }
 
-  /** Forgets everything and goes on after `base`. */
+  /** Empties the index. The next entry is base + 1. */
   reset(base: LogIndex): void {
     this.#base = base
     this.#count = 0
@@ -72,7 +71,6 @@ export class EntryIndex {
     this.#base = index
   }
 
-  /** Whether the entry is held. */
   has(index: LogIndex): boolean {
     return index > this.#base && index <= this.last
   }
@@ -110,7 +108,7 @@ export class EntryIndex {
     return indexes
   }
 
-  /** Where each term begins. Terms never fall, so that a term ends where a search by halves says. */
+  /** The first index of each term, found by binary search since terms never decrease. */
   termStarts(): readonly TermStart[] {
     const starts: TermStart[] = []
     for (let index = this.#base + 1; index <= this.last; ) {
@@ -131,7 +129,7 @@ export class EntryIndex {
     return this.#head + index - this.#base - 1
   }
 
-  /** Slides the entries down when half of the room is in front of them, else doubles it. */
+  /** Compacts the arrays if more than half is unused at the front, and otherwise doubles them. */
   #makeRoom(): void {
     const [from, to] = [this.#head, this.#head + this.#count]
     const capacity = this.#head > this.#count ? this.#positions.length : Math.max(CAPACITY_MIN, this.#positions.length * 2)

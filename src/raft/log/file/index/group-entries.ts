@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the entries of one group are: those of the segment that is written to one by one in memory, those of closed segments as one stretch for each
-// segment, whose rows are in the index file. So memory grows with segments, not with entries, and terms still never cost a read.
+// Locates one group's entries. Those in the active segment are indexed individually in memory. Each closed segment is one range, whose
+// rows are in its index file. Memory thus grows with segments rather than entries, and terms still need no disk read.
 import { assert, must } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
 import type { LogIndex, Term } from '../../../core/message.ts'
@@ -9,7 +9,7 @@ import type { Segment } from '../segment.ts'
 import { EntryIndex } from './entry-index.ts'
 import { type IndexSource, ROW_BYTES, type StoredGroup, termAt } from './segment-index.ts'
 
-/** What a stretch takes in memory, about. */
+/** Estimated memory per range. */
 const STRETCH_BYTES = 200
 
 /** The entries [first, last] of a group in a closed segment. The index of the segment may have more. */
@@ -23,7 +23,7 @@ export interface Stretch {
 export class GroupEntries {
   /** Entries of closed segments: ascending, dense, and followed by those of `recent`. */
   #stretches: Stretch[] = []
-  /** Entries of the segment that is written to. */
+  /** Entries of the active segment. */
   readonly recent = new EntryIndex()
   #base: LogIndex = 0
 
@@ -44,10 +44,10 @@ export class GroupEntries {
   term(index: LogIndex): Term {
     assert(this.has(index), 'only entries that are held are looked up')
     if (index > this.recent.base) return this.recent.term(index)
-    return termAt(must(this.#stretches[this.#stretchAt(index)], 'an entry that is not recent is in a stretch').stored.terms, index)
+    return termAt(must(this.#stretches[this.#stretchAt(index)], 'an entry that is not recent is in a range').stored.terms, index)
   }
 
-  /** Forgets everything and goes on after `base`. */
+  /** Discards all entries. The next one is base + 1. */
   reset(base: LogIndex): void {
     this.#stretches = []
     this.recent.reset(base)
@@ -90,14 +90,14 @@ export class GroupEntries {
     return [...closed, ...this.recent.indexesOf(RECORD.entryConf)]
   }
 
-  /** Position in the segment of the first entry, or before; undefined when there is no entry. */
+  /** A position in the first entry's segment, at or before that entry. Undefined if there are no entries. */
   firstPosition(): LogPosition | undefined {
     const begin = this.#stretches[0]
     if (begin !== undefined) return begin.segment.base
     return this.recent.last > this.recent.base ? this.recent.position(this.recent.base + 1) : undefined
   }
 
-  /** Index of the last entry that begins before `position`, where a segment begins; `base` when none does. */
+  /** The last entry before the segment boundary `position`, or `base` if there is none. */
   lastBefore(position: LogPosition): LogIndex {
     const recent = this.recent.lastBefore(position)
     if (recent > this.recent.base) return recent
@@ -108,7 +108,7 @@ export class GroupEntries {
     return this.#base
   }
 
-  /** The stretches that have any of [from, to). */
+  /** The ranges that overlap [from, to). */
   stretches(from: LogIndex, to: LogIndex): readonly Stretch[] {
     if (from > this.recent.base || this.#stretches.length === 0) return []
     const found: Stretch[] = []
@@ -124,12 +124,11 @@ export class GroupEntries {
     return this.recent.memoryBytes + STRETCH_BYTES * this.#stretches.length
   }
 
-  /** What is held of the entries in a closed segment. */
   stretchIn(segment: Segment): Stretch | undefined {
     return this.#stretches.find((stretch) => stretch.segment === segment)
   }
 
-  /** What the index of the segment at `base` says of the recent entries, which are all in it. */
+  /** Describes the recent entries for the index of their segment, which starts at `base`. */
   describe(base: LogPosition): Omit<IndexSource, 'group'> {
     const { recent } = this
     const first = recent.base + 1
@@ -150,7 +149,7 @@ export class GroupEntries {
     }
   }
 
-  /** Takes over what a closed segment has of the group: at a start in place of its frames, else in place of the recent entries. */
+  /** Adds the group's entries from a closed segment's index: during recovery, or in place of the recent entries after a roll. */
   adopt(segment: Segment, stored: StoredGroup): void {
     const { first, count, last } = stored
     if (count > 0) {
@@ -163,7 +162,7 @@ export class GroupEntries {
     else if (last > this.last) this.reset(last)
   }
 
-  /** Place of the stretch that holds an index. */
+  /** The array position of the range that contains `index`. */
   #stretchAt(index: LogIndex): number {
     return partitionPoint(1, this.#stretches.length, (at) => (this.#stretches[at] as Stretch).first <= index) - 1
   }

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The index files beside the segments. One gets its name when it is durable, so what has a name was whole once; and all of them may be removed.
+// Manages the index files of closed segments. An index is renamed into place once durable, and can always be rebuilt.
 import type { Disk } from '#base/port/disk'
 import { type LogPosition, segmentName } from '../frame.ts'
 import type { Segment } from '../segment.ts'
 
 const INDEX_NAME = /^\d{20}\.index$/
-/** Of an index that is being written. */
+/** The temporary name during a write. */
 const NEW_NAME = 'index.new'
 
-/** Name of the index of a segment. */
 const indexName = (base: LogPosition): string => segmentName(base).replace(/log$/, 'index')
 
 export class IndexFiles {
@@ -30,7 +29,7 @@ export class IndexFiles {
     return await segment.index.read(0, segment.indexSize)
   }
 
-  /** Gives a segment its index. The name need not be durable: an index that is missing is made again. */
+  /** The directory is not synced, because a missing index is rebuilt. */
   async write(segment: Segment, bytes: Buffer): Promise<void> {
     await this.#removeIfThere(this.#newPath)
     const file = await this.#disk.open(this.#newPath, 'create')
@@ -46,7 +45,7 @@ export class IndexFiles {
     return this.#removeIfThere(indexPath)
   }
 
-  /** Of the files found, removes the indexes of all other segments, and what a process that ended has left of a new one. */
+  /** Removes the indexes in `found` that belong to none of `segments`, and a leftover temporary file. */
   async removeOthers(segments: readonly Segment[], found: readonly string[]): Promise<void> {
     const names = new Set(segments.map(({ base }) => indexName(base)))
     for (const name of found) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rows of closed segments, read a page at a time. The pages that were used last stay in memory: readers come back for the entries that follow.
+// A page cache for the indexes of closed segments. Readers are sequential, so they soon need the following rows.
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,7 +13,7 @@ const PAGES_KEPT = 256
 /** Rows of consecutive entries. */
 export interface Rows {
   readonly bytes: Buffer
-  /** Offset in `bytes` of the row that was asked for. */
+  /** Offset of the requested row in `bytes`. */
   readonly at: number
   /** Rows from there on. */
   readonly count: number
@@ -22,7 +22,6 @@ export interface Rows {
 export class IndexPages {
   /** By segment and offset, the oldest first. */
   readonly #kept = new Map<string, Buffer>()
-  /** Pages that were asked for: found in memory, and read. */
   hits = 0
   misses = 0
 
@@ -47,7 +46,7 @@ export class IndexPages {
     if (page.length !== length || !isPageSound(page, segment.base, offset))
       throw new PlatformError(
         ERROR_CODES.dataDamaged,
-        `${segment.fullPath}: its index is damaged at byte ${offset}. Check the disk. The index is only a cache: it is made again from the log at the next start.`,
+        `${segment.fullPath}: its index is corrupt at byte ${offset}. Check the disk. The index is only a cache: it is rebuilt from the log at the next start.`,
         { detail: { path: segment.indexPath, offset, isCache: true } },
       )
     this.#kept.set(key, page)

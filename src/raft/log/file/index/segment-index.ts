@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The index of a segment that is written no more: which entries of each group are in it, and where. It takes the place of reading the segment at a
-// start, and of keeping its entries in memory. It is a cache of the segment (L27): checked against it, and made again from it when anything is wrong.
+// The index file of a closed segment: which entries of each group it contains, and where. It saves scanning the segment at start-up
+// and keeping its entries in memory. It is only a cache, validated against the segment and rebuilt on any mismatch.
 //
 //   index  := head, page*
 //   head   := magic u32 | version u32 | base u64 | size u64 | header crc u32 | chain u32 | groups u32 | length u32 | group* | crc u32
@@ -8,8 +8,9 @@
 //   page   := row{1,256} | crc u32                                                    all but the last of a group are full
 //   row    := offset u32 | length u32 | crc u32 | kind u8, 3 zeros                    data of one entry, in the order of their indexes
 //
-// `base`, `size` and `header crc` say which segment it is of, and `chain` is the crc of its last frame, which the next segment repeats. `last` is the last
-// index of the group when the segment ended, whether or not that entry is in it: entries above, of earlier segments, are void. `pages` is the offset of the group's first page.
+// `base`, `size` and `header crc` identify the segment. `chain` is the crc of its last frame, which the next segment repeats. `last`
+// is the group's last index when the segment was closed, even if that entry is elsewhere; higher entries in earlier segments were
+// truncated. `pages` is the offset of the group's first page.
 import { must } from '#base/assert'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
@@ -28,7 +29,7 @@ const CRC_BYTES = 4
 /** Pages that are encoded in one turn: about a millisecond of work. */
 const TURN_PAGES = 64
 
-/** The segment that an index is of. */
+/** Identifies the segment that an index belongs to. */
 export interface IndexedSegment {
   readonly base: LogPosition
   readonly size: number
@@ -42,7 +43,7 @@ export interface TermStart {
   readonly term: Term
 }
 
-/** What a segment has of one group. */
+/** One group's entries in a segment. */
 export interface IndexedGroup {
   readonly group: GroupId
   readonly last: LogIndex
@@ -53,13 +54,13 @@ export interface IndexedGroup {
   readonly confs: readonly LogIndex[]
 }
 
-/** The same, with the rows of its entries. */
+/** A group to be encoded. */
 export interface IndexSource extends IndexedGroup {
   /** Writes the rows of `count` entries, from number `row` on. */
   writeRows(into: Buffer, at: number, row: number, count: number): void
 }
 
-/** As it is found in an index file. */
+/** A group decoded from an index file. */
 export interface StoredGroup extends IndexedGroup {
   /** Offset of its first page. */
   readonly pagesAt: number
@@ -83,7 +84,7 @@ export interface PagePlace {
   readonly rowsBefore: number
 }
 
-/** Where the page is that has a row. */
+/** Locates the page that contains a row. */
 export function pageOf({ pagesAt, count }: Pick<StoredGroup, 'pagesAt' | 'count'>, row: number): PagePlace {
   const page = Math.floor(row / PAGE_ROWS)
   const rowsBefore = page * PAGE_ROWS
@@ -91,7 +92,7 @@ export function pageOf({ pagesAt, count }: Pick<StoredGroup, 'pagesAt' | 'count'
   return { offset: pagesAt + rowsBefore * ROW_BYTES + page * PAGE_CRC_BYTES, bytes, rowsBefore }
 }
 
-/** Whether a page is what was written at `offset` of the index of the segment at `base`: the place is part of the sum, so that a page from elsewhere is none. */
+/** Verifies a page. Its location seeds the checksum, so a misplaced page is invalid. */
 export function isPageSound(page: Buffer, base: LogPosition, offset: number): boolean {
   const end = page.length - PAGE_CRC_BYTES
   return end > 0 && crc32c(page, placeCrc(base, offset), 0, end) === page.readUInt32BE(end)
@@ -104,7 +105,7 @@ function placeCrc(base: LogPosition, offset: number): number {
   return crc32c(place)
 }
 
-/** `pause` ends the turn: a segment of tiny entries has millions of rows. The groups do not change meanwhile. */
+/** `pause` yields to the event loop, since a segment of tiny entries has millions of rows. The groups must not change meanwhile. */
 export async function encodeIndex(segment: IndexedSegment, groups: readonly IndexSource[], pause: () => Promise<void>): Promise<Buffer> {
   const headBytes = groups.reduce(
     (sum, { terms, confs }) => sum + GROUP_BYTES + 16 * terms.length + 8 * confs.length,
@@ -162,13 +163,13 @@ function encodePage(bytes: Buffer, pagesAt: number, base: LogPosition, group: In
   bytes.writeUInt32BE(crc32c(bytes, placeCrc(base, offset), offset, end), end)
 }
 
-/** The groups of an index, every byte of which has been verified; undefined when it is not one of this segment. */
+/** Decodes and fully verifies an index. Undefined if it is corrupt or belongs to another segment. */
 export function decodeIndex(bytes: Buffer, segment: IndexedSegment): readonly StoredGroup[] | undefined {
   const groups = decodeIndexHead(bytes, segment)
   return groups?.every((group) => arePagesSound(bytes, segment.base, group)) ? groups : undefined
 }
 
-/** The same, but of the pages only the place is verified. */
+/** Like `decodeIndex`, without verifying the page checksums. */
 export function decodeIndexHead(bytes: Buffer, segment: IndexedSegment): readonly StoredGroup[] | undefined {
   if (bytes.length < HEAD_BYTES + CRC_BYTES || bytes.readUInt32BE(0) !== MAGIC || bytes.readUInt32BE(4) !== VERSION) return undefined
   const headBytes = bytes.readUInt32BE(36)
