@@ -18,3 +18,8 @@ export function within<T>(clock: Clock, waitMs: number, work: Promise<T>, failur
     )
   })
 }
+
+/** Resolves when `work` settles or `waitMs` has passed, whichever is first. Never rejects; for best-effort cleanup. */
+export async function waitAtMost(clock: Clock, waitMs: number, work: Promise<unknown>): Promise<void> {
+  await Promise.allSettled([within(clock, waitMs, work, () => new Error('timed out'))])
+}

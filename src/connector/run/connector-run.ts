@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One connector at work on this node: reads the logs, hands the records to its lanes, and knows how far it has got.
+
+import { waitAtMost } from '#base/pace/deadline'
 import type { Slots } from '#base/pace/slots'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
@@ -144,20 +146,9 @@ export class ConnectorRun implements Run, ReaderOwner {
     this.#replay.stop()
     for (const lane of this.#lanes) lane.stop()
     this.#delivery.stop()
-    await this.#within(STOP_MS_MAX, Promise.all([this.#reaching, ...this.#lanes.map((lane) => lane.settled())]))
-    await this.#within(CLOSE_MS_MAX, this.#close())
-  }
-
-  /** Resolves when the work is over, or after a time without it. */
-  #within(ms: number, work: Promise<unknown>): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#services.ports.clock.after(ms, resolve)
-      const end = (): void => {
-        timer.cancel()
-        resolve()
-      }
-      work.then(end, end)
-    })
+    const { clock } = this.#services.ports
+    await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#reaching, ...this.#lanes.map((lane) => lane.settled())]))
+    await waitAtMost(clock, CLOSE_MS_MAX, this.#close())
   }
 
   places(): readonly (readonly [LogId, Position])[] {

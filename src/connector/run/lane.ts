@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Records whose keys fall on the same lane are written one batch after the other, so that those of a key keep their order.
+
+import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Delivery } from './delivery.ts'
 import type { StoredRecord } from './stored-record.ts'
@@ -62,7 +64,7 @@ export class Lane {
 
   async #write(): Promise<void> {
     const batch = this.#take()
-    if (batch.some(({ sizeBytes }) => sizeBytes > LARGE_RECORD_BYTES)) await new Promise<void>((resolve) => this.#clock.after(1, resolve))
+    if (batch.some(({ sizeBytes }) => sizeBytes > LARGE_RECORD_BYTES)) await sleep(this.#clock, 1)
     await this.#delivery.deliver(batch, () => this.#waiting)
     this.#writing = undefined
     this.review()

@@ -5,8 +5,7 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { matches } from '#base/topic-filter'
 import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
-import { atMost } from '#contract/client/loss'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
 import { type RecordFrame, StoredRecord } from './stored-record.ts'
@@ -45,7 +44,6 @@ export class LogReader {
   readonly #frame: RecordFrame
   readonly #owner: ReaderOwner
   readonly #progress = new Map<LogId, LogProgress>()
-  readonly #cursor = new RecordCursor()
   #timer: Timer | undefined
   #isReading = false
   #isStopped = false
@@ -137,26 +135,22 @@ export class LogReader {
   async #readPage(progress: LogProgress): Promise<void> {
     const { log, next: from } = progress
     const bytesMax = Math.min(PAGE_BYTES_MAX, this.#owner.roomBytes)
-    const { batches, next, from: found, lost, removed = 0 } = await this.#store.read({ log, from, filters: this.#filters, bytesMax })
+    const result = await this.#store.read({ log, from, filters: this.#filters, bytesMax })
     if (this.#isStopped) return
-    const gone = removed + (found > from ? (lost ?? atMost(found - from)).records : 0)
+    const gone = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
     if (gone > 0) this.#owner.lost(gone, log)
-    for (const batch of batches) this.#take(progress, batch)
-    progress.next = next
+    const page = new PageReader(result.batches)
+    while (page.next(progress.next)) this.#take(progress, page)
+    progress.next = result.next
     this.#owner.taken()
   }
 
-  #take(progress: LogProgress, batch: RecordBatch): void {
-    const cursor = this.#cursor
-    const { bytes, topics, appendTimeMs: timeMs } = batch
-    cursor.reset(batch)
-    while (cursor.next()) {
-      const { position, qos, retain } = cursor
-      const topic = topics[cursor.topic] as string
-      if (position < progress.next || !this.#filters.some((filter) => matches(filter, topic))) continue
-      const payload = Buffer.from(bytes.subarray(cursor.payloadStart, cursor.end))
-      const headers = Buffer.from(bytes.subarray(cursor.headersStart, cursor.headersEnd))
-      this.#owner.take(new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain }))
-    }
+  #take(progress: LogProgress, { batch, topic, record }: PageReader): void {
+    if (!this.#filters.some((filter) => matches(filter, topic))) return
+    const { bytes, appendTimeMs: timeMs } = batch
+    const { position, qos, retain } = record
+    const payload = Buffer.from(bytes.subarray(record.payloadStart, record.end))
+    const headers = Buffer.from(bytes.subarray(record.headersStart, record.headersEnd))
+    this.#owner.take(new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain }))
   }
 }

@@ -2,11 +2,12 @@
 // Waits between attempts, which somebody may cut short.
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { backoffMs } from '#base/pace/backoff'
+import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 
-const RETRY_MS_MIN = 1_000
-const RETRY_MS_MAX = 60_000
+const RETRY_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
 /** So often a connector that is blocked looks whether somebody has mended the set-up. */
 export const BLOCKED_MS = 60_000
 
@@ -20,13 +21,12 @@ export const thrownBy = (error: unknown): { readonly kind: 'blocked' | 'retry'; 
 })
 
 export class RetryWaits {
-  readonly #clock: Clock
+  readonly #sleeper: Sleeper
   readonly #random: Pick<Random, 'range'>
-  readonly #sleepers = new Set<() => void>()
   #isStopped = false
 
   constructor(clock: Clock, random: Pick<Random, 'range'>) {
-    this.#clock = clock
+    this.#sleeper = new Sleeper(clock)
     this.#random = random
   }
 
@@ -36,7 +36,7 @@ export class RetryWaits {
 
   /** Ends all waits. */
   wake(): void {
-    for (const wake of [...this.#sleepers]) wake()
+    this.#sleeper.wake()
   }
 
   /** Ends all waits, and those that begin later. */
@@ -46,16 +46,7 @@ export class RetryWaits {
   }
 
   sleep(ms: number): Promise<void> {
-    if (this.#isStopped) return Promise.resolve()
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        timer.cancel()
-        this.#sleepers.delete(wake)
-        resolve()
-      }
-      const timer = this.#clock.after(ms, wake)
-      this.#sleepers.add(wake)
-    })
+    return this.#isStopped ? Promise.resolve() : this.#sleeper.sleep(ms)
   }
 
   /** False when it was stopped before. */
@@ -66,7 +57,6 @@ export class RetryWaits {
 
   /** After so many attempts before. */
   async backOff(attempt: number): Promise<void> {
-    const longest = Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** Math.min(attempt, 10))
-    await this.sleep(this.#random.range(Math.ceil(longest / 2), longest))
+    await this.sleep(backoffMs(RETRY_BACKOFF, attempt, this.#random))
   }
 }

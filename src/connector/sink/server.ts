@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isLinkLocal } from '#base/ip-network'
+import { within } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import { hostUrls } from '#base/text/host-urls'
 import type { WriteOutcome } from './sink.ts'
@@ -41,8 +42,5 @@ export function connectionOutcome(error: unknown): Extract<WriteOutcome, { reado
 
 /** Rejects when `answer` has not settled in time. The caller must then close the connection. */
 export function answerWithin<T>(clock: Clock, timeoutMs: number, answer: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.after(timeoutMs, () => reject(new Error(`no answer within ${timeoutMs} ms`)))
-    answer.finally(() => timer.cancel()).then(resolve, reject)
-  })
+  return within(clock, timeoutMs, answer, () => new Error(`no answer within ${timeoutMs} ms`))
 }

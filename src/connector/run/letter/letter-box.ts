@@ -2,7 +2,7 @@
 // What is in the dead letters of a connector now: the newest letter of each id, unless the target has taken the record since. `dead-letters` says how they are written.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import { RecordCursor } from '#contract/record/record-batch'
+import { PageReader } from '#contract/client/page-reader'
 import type { ShardStore } from '#messaging'
 import { isDurable, mayHold } from '../log-reader.ts'
 import { deadLetterTopic, LETTER } from './dead-letters.ts'
@@ -75,19 +75,16 @@ export class LetterBox {
     end: Position,
     visit: (letter: Letter & { readonly isCarried: boolean }, position: Position) => boolean,
   ): Promise<void> {
-    const cursor = new RecordCursor()
     for (let next = from; next < end; ) {
       const page = await this.#store.read({ log, from: next, filters: [this.#topic], bytesMax: PAGE_BYTES_MAX })
-      for (const batch of page.batches) {
-        cursor.reset(batch)
-        while (cursor.next()) {
-          const { position } = cursor
-          if (position < next || position >= end || batch.topics[cursor.topic] !== this.#topic) continue
-          const headers = Buffer.from(batch.bytes.subarray(cursor.headersStart, cursor.headersEnd))
-          const payload = Buffer.from(batch.bytes.subarray(cursor.payloadStart, cursor.end))
-          const letter = { ...readHeaders(this.#decode(headers), batch.appendTimeMs), payload, headers }
-          if (!visit(letter, position)) return
-        }
+      const reader = new PageReader(page.batches)
+      while (reader.next(next) && reader.record.position < end) {
+        const { batch, topic, record } = reader
+        if (topic !== this.#topic) continue
+        const headers = Buffer.from(batch.bytes.subarray(record.headersStart, record.headersEnd))
+        const payload = Buffer.from(batch.bytes.subarray(record.payloadStart, record.end))
+        const letter = { ...readHeaders(this.#decode(headers), batch.appendTimeMs), payload, headers }
+        if (!visit(letter, record.position)) return
       }
       next = page.next
     }

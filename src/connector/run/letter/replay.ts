@@ -2,6 +2,7 @@
 // Sends dead letters through their connector again, with the ids that they had. One stops being a dead letter when the target has taken it; refused again, it is one with the new reason.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { MessageProperties } from '#contract/client/message-client'
 import { StoredRecord } from '../stored-record.ts'
@@ -53,7 +54,7 @@ export class Replay {
   async #send(places: readonly Parameters<LetterBox['letterAt']>[0][]): Promise<void> {
     const { box, roomBytes, pass } = this.#parts
     for (const place of places) {
-      while (!this.#isStopped && roomBytes() <= 0) await this.#wait()
+      while (!this.#isStopped && roomBytes() <= 0) await sleep(this.#parts.clock, WAIT_MS)
       if (this.#isStopped) return
       const letter = await box.letterAt(place)
       if (letter !== undefined && !this.#isStopped) pass(this.#recordOf(letter))
@@ -74,10 +75,6 @@ export class Replay {
   }
 
   async #note(id: string): Promise<void> {
-    while (!this.#isStopped && !(await this.#parts.deadLetters.carried(id))) await this.#wait()
-  }
-
-  #wait(): Promise<void> {
-    return new Promise((resolve) => void this.#parts.clock.after(WAIT_MS, resolve))
+    while (!this.#isStopped && !(await this.#parts.deadLetters.carried(id))) await sleep(this.#parts.clock, WAIT_MS)
   }
 }

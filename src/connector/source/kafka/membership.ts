@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One stay in a consumer group, until the first failure. An offset is committed when its record and all before it are stored here.
 import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
+import { waitAtMost } from '#base/pace/deadline'
 import { causeOf, type KafkaClient, openClient, passageOf, troubleOf } from '../../sink/kafka/kafka-client.ts'
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
 import { mayEnter } from '../../sink/passage.ts'
@@ -48,14 +49,8 @@ export class Membership {
     const joining = this.#join().catch((error: unknown) => this.#fail(error))
     const end = await this.#ended
     // A consumer that is disconnected while it joins goes on afterwards.
-    const leaving = joining.then(() => this.#consumer?.disconnect()).catch(() => undefined)
-    await new Promise<void>((resolve) => {
-      const timer = this.#services.clock.after(LEAVE_MS, resolve)
-      void leaving.then(() => {
-        timer.cancel()
-        resolve()
-      })
-    })
+    const leaving = joining.then(() => this.#consumer?.disconnect())
+    await waitAtMost(this.#services.clock, LEAVE_MS, leaving)
     return end
   }
 
