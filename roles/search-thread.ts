@@ -5,5 +5,5 @@ import { Sieve, type SieveJob } from '#search'
 
 // Each payload that is no JSON, or lacks a field, makes an error. Its stack would cost more than all the rest.
 Error.stackTraceLimit = 0
-const sieve = new Sieve(async () => (await import('#protocol')).decodeMessageProperties)
+const sieve = new Sieve(async () => (await import('#contract/record/message-properties')).decodeMessageProperties)
 parentPort?.on('message', (job: SieveJob) => void sieve.run(job).then((result) => parentPort?.postMessage(result)))

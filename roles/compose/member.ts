@@ -7,6 +7,7 @@ import type { Config } from '#base/config/schema'
 import { sharedNumbersOf } from '#base/config/shared-numbers'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import type { ClusterSide, ProtocolFactory } from '#broker'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { NodeHealth } from '#contract/client/meta-admin-client'
 import { type BrokerLives, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
@@ -25,7 +26,6 @@ import {
   RpcAdminClient,
   TimeCouncil,
 } from '#meta'
-import type { ClusterSide } from '#protocol'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaHoldings } from '#raft'
 import { AllNodes, type JoinOffice } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
@@ -89,6 +89,7 @@ export function composeMember(
   host: RaftHost,
   stores: MemberStores,
   alarms: Alarms,
+  protocols: readonly ProtocolFactory[],
   cluster: ClusterParts,
 ): readonly Component[] {
   const { server, transport, client, book, bootEpoch, workers, worker } = cluster
@@ -101,11 +102,10 @@ export function composeMember(
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
   const standing = composeController(ports, config, service, metadata.group, directory, { self: nodeId, others, server, client })
-  const leader = (): number => metadata.group.status().leader
-  const time = new TimeCouncil(clock, ports.logger, { server, client }, { self: nodeId, leader, others })
+  const time = new TimeCouncil(clock, ports.logger, cluster, { self: nodeId, leader: () => metadata.group.status().leader, others })
   const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
   const roster = new Roster(clock, service.tables, { self: nodeId, standing, members, rolesOf, leads: () => metadata.group.leads })
-  const side = sideOf(service, standing, cluster, () => others().filter((node) => hasLogs(rolesOf(node))))
+  const side = sideOf(service, standing, roster, cluster, () => others().filter((node) => hasLogs(rolesOf(node))))
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, knowsPartitions: () => service.knowsPartitions }
@@ -120,7 +120,7 @@ export function composeMember(
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, { side, replicas, roster })
+      : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { side, replicas })
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, STANDING_MS).status()
   const all = { meta: groups, stripes, logs: (): readonly RaftGroup[] => [...stripes, ...host.lateGroups()], statusOf }
@@ -157,9 +157,19 @@ export function composeMember(
 const sideOf = (
   { sessionWatch, delayedWatch }: MetaService,
   standing: Controller,
+  roster: Roster,
   { server, client, worker, workers }: ClusterParts,
   others: ClusterSide['others'],
-): ClusterSide => ({ standing, sessionWatch, delayedWatch, server, client, others, isAlone: () => (worker ?? workers)?.isAlone === true })
+): ClusterSide => ({
+  standing,
+  roster,
+  sessionWatch,
+  delayedWatch,
+  server,
+  client,
+  others,
+  isAlone: () => (worker ?? workers)?.isAlone === true,
+})
 
 /** How many nodes are to vote in a log. */
 const votesOf = (log: number, engine: EngineService | undefined, replicas: ReplicaCounts): number =>

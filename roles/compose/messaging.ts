@@ -6,33 +6,28 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { Slicer } from '#base/pace/slicer'
 import type { Ports } from '#base/port/ports'
-import { registryRoutes } from '#broker'
+import { Broker, type ClusterSide, type ProtocolFactory, registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
-import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { ApiRoute } from '#contract/http/route'
+import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
-import {
-  Broker,
-  type ClusterSide,
-  composeKafka,
-  decodeMessageProperties,
-  decompress,
-  encodeMessageProperties,
-  KafkaFormat,
-} from '#protocol'
+import { decompress, kafkaProtocol, mqttProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import { Searches } from '#search'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
 
+/** In start order. */
+export const PROTOCOLS: readonly ProtocolFactory[] = [mqttProtocol, kafkaProtocol]
+
 export interface MessagingParts extends OtherApis {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
-  /** Of clients, open now. */
+  /** The number of open MQTT connections. */
   readonly connections: () => number
 }
 
@@ -44,15 +39,20 @@ export function composeMessaging(
   archives: NodeArchives,
   nodes: EveryNode,
   alarms: Alarms,
-  cluster?: { readonly side: ClusterSide; readonly replicas: ReplicaCounts; readonly roster: ClusterRoster },
+  protocols: readonly ProtocolFactory[],
+  cluster?: { readonly side: ClusterSide; readonly replicas: ReplicaCounts },
 ): MessagingParts {
-  const broker = new Broker(ports, config, meta, engine, alarms, cluster?.side)
+  const otherEngines = (): readonly number[] => (cluster?.side.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
+  const stored = topicsAnywhere(nodes, engine.topics, otherEngines)
+  const searches = new Searches(ports, engine, decodeMessageProperties)
+  const broker = new Broker({ ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.side }, config, protocols)
+  for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
   // Shared groups are known when the broker has started, and what they are owed with them.
   const claims: Component = {
     name: 'claims',
     start: async () =>
       engine.followClaims(async (sink) => {
-        await broker.tellClaims(sink)
+        await broker.reportRetentionHolds(sink)
         await connectors.tellClaims(sink)
       }),
     stop: async () => {},
@@ -63,9 +63,8 @@ export function composeMessaging(
     // Before the broker, which places its topics anew.
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
-    (topics) => kafka.setTopics(topics),
   ])
-  meta.topicSettings.demand((table) => broker.problemOf(table) ?? archives.problemOf(table))
+  meta.topicSettings.demand((table) => broker.validateTopic(table) ?? archives.problemOf(table))
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const slicer = new Slicer(ports.clock)
   const connectors = new Connectors(ports, config, {
@@ -78,29 +77,12 @@ export function composeMessaging(
     storeWhole: (filters) => broker.shared.router.storeWhole('connectors', filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })
-  const kafkaPorts = { ...ports, logger: ports.logger.scope('kafka') }
-  // Also with Kafka off: the logs may hold what came by other nodes, or earlier.
-  engine.useFormat(new KafkaFormat(kafkaPorts, engine, properties))
-  const kafka = composeKafka(config, {
-    ports: kafkaPorts,
-    properties,
-    shared: broker.shared,
-    partitions: engine.partitions,
-    kv: meta.kv,
-    tables: meta.tables,
-    nodes,
-    standing: cluster?.side.standing,
-    roster: cluster?.roster,
-  })
-  const keepers = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
-  const stored = topicsAnywhere(nodes, engine.topics, keepers)
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
-  const searches = new Searches(ports, engine, properties.decode)
-  const routes = [...broker.routes(nodes, stored, searches), ...engineRoutes(nodes, stored, engine), ...connecting, ...kafka.routes]
+  const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {
-    components: [topics, connectors.definitions, engine, broker, claims, ...kafka.components, connectors, searches],
+    components: [topics, connectors.definitions, engine, ...broker.components, claims, connectors, searches],
     routes,
-    connections: () => broker.connections,
+    connections: () => broker.shared.connections.count('mqtt'),
     ingest: connectors.ingest,
     registry: registryRoutes(broker.shared.schemas, broker.shared.guards),
   }

@@ -17,7 +17,7 @@ import { archiveOptions, type NodeArchives } from './archives.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { type ClusterParts, composeMember } from './member.ts'
-import { composeMessaging, viewOf } from './messaging.ts'
+import { composeMessaging, PROTOCOLS, viewOf } from './messaging.ts'
 import { composeMeta } from './meta.ts'
 
 /** Directory of the write-ahead log below the data path. */
@@ -37,6 +37,7 @@ export function composeNode(
   view: NodeView,
   cluster?: ClusterParts,
   archives: NodeArchives = new ConfiguredArchives(given, config),
+  protocols = PROTOCOLS,
 ): readonly Component[] {
   const { heartbeatInterval, electionTimeout } = config.meta
   const spare = new SpareFile(given)
@@ -73,11 +74,11 @@ export function composeNode(
   copies?.serve(host)
   const stores = { segments, copies, reserve, archives, cacheDisk: given.disk, random: given.random }
   if (cluster !== undefined)
-    return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, cluster)]
+    return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
   const meta = composeMeta(ports, config, host).service
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
-  const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms)
+  const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)
   const shown = viewOf(view, host, messaging.connections)
   const backups = composeBackups(ports, config, host, engine, archives, nodes)
   const watched = { ...shown, components: [...messaging.components, ...backups.components] }

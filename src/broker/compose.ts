@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together what the connections of all protocols share. Names every part and decides nothing.
+// Constructs the services that all protocols share.
+
 import type { Alarms } from '#base/alarms'
 import type { Config } from '#base/config/schema'
 import { LoopShare } from '#base/pace/loop-share'
@@ -7,14 +8,21 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { MessageProperties } from '#contract/client/message-client'
+import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
+import type { EngineClient } from '#contract/client/engine-client'
+import type { KvClient } from '#contract/client/kv-client'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { PartitionClient } from '#contract/client/partition-client'
+import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
-import type { BrokerIdentity } from '#contract/record/session'
-import { composeMessaging, type Messaging, type MessagingHost, type MessagingSettings, type Shard, type ShardStore } from '#messaging'
+import { type BrokerIdentity, TENANT } from '#contract/record/session'
+import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
 import type { DiskAlarm } from './alarm/disk-alarm.ts'
 import type { HeapRoom } from './alarm/heap-room.ts'
 import type { MemoryAlarm } from './alarm/memory-alarm.ts'
+import { ConnectionRegistry } from './connection/connection-registry.ts'
+import type { ClusterSide, Membership } from './membership.ts'
 import { type BrokerGauges, type BrokerMetrics, createBrokerMetrics } from './metric/broker-metrics.ts'
 import { RefusalLog } from './metric/refusal-log.ts'
 import { createSecurityMetrics } from './metric/security-metrics.ts'
@@ -23,12 +31,16 @@ import { Backpressure } from './network/backpressure.ts'
 import { ConnectedClients } from './network/connected-clients.ts'
 import { DeadlineWheel } from './network/deadline-wheel.ts'
 import { FlushQueue } from './network/flush-queue.ts'
+import type { MemoryBudget } from './network/memory-budget.ts'
 import type { OutputBudget } from './network/output-budget.ts'
 import type { WriteStalls } from './network/write-stall.ts'
 import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
 import type { Flapping } from './security/flapping.ts'
+import type { ManagedSecurity } from './security/managed-security.ts'
 import { Security, securitySettings } from './security/security.ts'
+import { AllClients } from './service/all-clients.ts'
+import { AllTraffic } from './service/all-traffic.ts'
 import { Operation, type OtherFigures } from './service/operation.ts'
 import type { BrokerEvents } from './system/events.ts'
 import type { SystemTopics } from './system/sys-topics.ts'
@@ -36,14 +48,44 @@ import type { SystemValues } from './system/system-values.ts'
 import type { MessageSpans } from './telemetry/message-spans.ts'
 import { PacketTraces } from './trace/packet-traces.ts'
 
-/** One for each node, whatever its clients speak. */
-export interface SharedParts extends Messaging {
-  readonly clock: Clock
+/** What the rest of the node supplies to the broker. */
+export interface BrokerDeps {
+  readonly ports: Ports
+  readonly meta: MetaClient & { readonly tables: ClusterTables; readonly kv: KvClient }
+  readonly engine: ShardStore & ShareClient & Pick<EngineClient, 'describe'> & { readonly partitions: PartitionClient }
+  /** The topics that have stored messages. */
+  readonly topics: TopicDirectory
+  readonly searches: SearchClient
+  readonly nodes: EveryNode
+  readonly alarms: Alarms
+  /** Undefined on a single node. */
+  readonly cluster: ClusterSide | undefined
+}
+
+export interface SessionCounts {
+  connected(): number
+  offline(): number
+}
+
+/** The shared services that depend on the state of `Broker`, which therefore supplies them. */
+interface BrokerState {
   readonly logger: Logger
-  readonly meta: MetaClient
-  /** This life of the node. */
+  /** This broker's current incarnation. */
   readonly identity: () => BrokerIdentity
-  /** Every refusal of something a client asked for is told here, beside the code that the client gets. */
+  /** Undefined on a single node. */
+  readonly membership: Membership | undefined
+  /** The logs' deduplication state. A cluster releases it late, because another node may still have the message in flight. */
+  readonly producerSequences: Pick<ShardSequences, 'release' | 'forget'>
+  readonly managedSecurity: ManagedSecurity
+  /** Summed over all protocols. */
+  readonly sessionCounts: SessionCounts
+}
+
+/** The services that exist once per process, for clients of every protocol. */
+export interface SharedParts extends Messaging, BrokerState {
+  readonly clock: Clock
+  readonly meta: MetaClient
+  /** Logs every refused client request, in addition to the error code that the client receives. */
   readonly refusals: RefusalLog
   readonly metrics: BrokerMetrics
   readonly security: Security
@@ -51,7 +93,11 @@ export interface SharedParts extends Messaging {
   readonly guards: SchemaGuards
   /** For what thousands of clients may want at one moment: to connect, to subscribe, to leave. */
   readonly changes: LoopShare
+  readonly connections: ConnectionRegistry
+  /** The connected clients that have a session, by client id. */
   readonly clients: ConnectedClients
+  readonly allClients: AllClients
+  readonly allTraffic: AllTraffic
   readonly flushQueue: FlushQueue
   readonly deadlines: DeadlineWheel
   readonly backpressure: Backpressure
@@ -61,6 +107,7 @@ export interface SharedParts extends Messaging {
   readonly diskAlarm: DiskAlarm
   readonly memoryAlarm: MemoryAlarm
   readonly heapRoom: HeapRoom
+  readonly memoryBudget: MemoryBudget
   readonly output: OutputBudget
   readonly slowSubscriptions: SlowSubscriptions
   readonly stalls: WriteStalls
@@ -70,50 +117,32 @@ export interface SharedParts extends Messaging {
   readonly systemValues: SystemValues
 }
 
-/** What is asked of those who speak with the clients, once all parts are there. */
-export interface SharedAnswers {
-  /** Of the node. */
-  readonly alarms: Alarms
-  readonly identity: () => BrokerIdentity
-  readonly tables: ClusterTables
-  readonly encodeProperties: (properties: MessageProperties) => Buffer
-  readonly sequences: MessagingHost['sequences']
-  readonly delayedWatch: MessagingHost['delayedWatch']
-  readonly side?: MessagingHost['side']
-  /** In force now. */
-  readonly settings: () => MessagingSettings
-  /** Connections that are open. */
-  connections(): number
-  /** Sessions whose client is connected, and those that wait for theirs. */
-  connected(): number
-  away(): number
-}
-
-/** `operation` is to be started, stopped and reloaded with the broker. */
+/** The caller starts, reloads and stops `operation`. */
 export function composeShared(
-  ports: Ports,
-  config: Config,
-  meta: MetaClient,
-  store: ShardStore & ShareClient,
-  answers: SharedAnswers,
+  { ports, meta, engine: store, nodes, alarms, cluster }: BrokerDeps,
+  currentConfig: () => Config,
+  state: BrokerState,
 ): { readonly shared: SharedParts; readonly operation: Operation } {
   const { clock } = ports
-  const { alarms } = answers
-  const logger = ports.logger.scope('broker')
+  const { logger, sessionCounts } = state
+  const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
   const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config), refusals)
   const gauges = gaugesOf(
-    answers,
+    sessionCounts,
     () => messaging,
     () => operation,
   )
   const metrics = createBrokerMetrics(clock, ports.metrics, gauges)
   const flushQueue = new FlushQueue(clock)
-  const schemas = new SchemaRegistry(answers.tables, clock)
+  const schemas = new SchemaRegistry(meta.tables, clock)
   const shard = (topic: string): Shard => messaging.router.shard(topic)
-  const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard, encode: answers.encodeProperties })
+  const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
   const messaging = composeMessaging(ports, config, meta, store, {
-    ...answers,
+    sequences: state.producerSequences,
+    delayedWatch: cluster?.delayedWatch,
+    side: cluster,
+    settings: () => currentConfig().mqtt,
     logger,
     metrics,
     events: {
@@ -126,44 +155,54 @@ export function composeShared(
   })
   const { publisher, delayed, table, fanOut, shares } = messaging
   const isWatched = (): boolean => table.hasBranch('$SYS') || shares.size > 0
-  const operation = new Operation(ports, logger, config, { publisher, store, metrics, alarms }, figuresOf(answers, gauges, meta), isWatched)
+  const stats = figuresOf(sessionCounts, gauges, meta)
+  const operation = new Operation(ports, logger, config, { publisher, store, metrics, alarms }, stats, isWatched)
   refusals.listener = operation.events
-  const { diskAlarm, memoryAlarm, heapRoom, output, slowSubscriptions, stalls, flapping, events, systemTopics, systemValues } = operation
+  const clients = new ConnectedClients(clock)
   const shared: SharedParts = {
     ...messaging,
+    ...state,
     clock,
-    logger,
     meta,
-    identity: answers.identity,
     refusals,
     metrics,
     security,
     schemas,
     guards,
     changes: new LoopShare(clock),
-    clients: new ConnectedClients(clock),
+    connections: new ConnectionRegistry(clock),
+    clients,
+    allClients: new AllClients(TENANT, nodes, meta, clients),
+    allTraffic: new AllTraffic(nodes, publisher.traffic),
     flushQueue,
     deadlines: new DeadlineWheel(clock),
     backpressure: new Backpressure(clock, () => publisher.pendingBytes + delayed.pendingBytes, fanOut),
     traces: new PacketTraces(clock),
-    spans: operation.telemetry?.spans,
-    diskAlarm,
-    memoryAlarm,
-    heapRoom,
-    output,
-    slowSubscriptions,
-    stalls,
-    flapping,
-    events,
-    systemTopics,
-    systemValues,
+    ...servicesOf(operation),
   }
   return { shared, operation }
 }
 
-const figuresOf = ({ connected, away }: SharedAnswers, { subscriptions, sharedGroups }: BrokerGauges, meta: MetaClient): OtherFigures => ({
+function servicesOf(operation: Operation) {
+  const { diskAlarm, memoryAlarm, heapRoom, memoryBudget, stalls, flapping, events, systemTopics, systemValues } = operation
+  const limits = { diskAlarm, memoryAlarm, heapRoom, memoryBudget, output: memoryBudget.output, stalls, flapping }
+  return {
+    ...limits,
+    events,
+    systemTopics,
+    systemValues,
+    slowSubscriptions: operation.slowSubscriptions,
+    spans: operation.telemetry?.spans,
+  }
+}
+
+const figuresOf = (
+  { connected, offline }: SessionCounts,
+  { subscriptions, sharedGroups }: BrokerGauges,
+  meta: MetaClient,
+): OtherFigures => ({
   connected,
-  sessions: () => connected() + away(),
+  sessions: () => connected() + offline(),
   subscriptions,
   sharedGroups,
   retained: () => meta.retainedCount(),
@@ -171,14 +210,13 @@ const figuresOf = ({ connected, away }: SharedAnswers, { subscriptions, sharedGr
 })
 
 /** Read when metrics are asked for, when all parts are there. */
-const gaugesOf = (answers: SharedAnswers, messaging: () => Messaging, operation: () => Operation): BrokerGauges => ({
-  connections: answers.connections,
-  sessions: answers.connected,
+const gaugesOf = (sessions: SessionCounts, messaging: () => Messaging, operation: () => Operation): BrokerGauges => ({
+  sessions: sessions.connected,
   subscriptions: () => messaging().table.size + messaging().shares.memberCount,
   sharedGroups: () => messaging().shares.size,
   delayed: () => messaging().delayed.count,
   diskAlarm: () => Number(operation().diskAlarm.raised),
   memoryAlarm: () => Number(operation().memoryAlarm.raised),
-  queuedBytes: () => operation().output.queuedBytes,
+  queuedBytes: () => operation().memoryBudget.output.queuedBytes,
   banned: () => operation().flapping.banned,
 })

@@ -41,6 +41,8 @@ export interface ListenerSettings {
   readonly maxByteRate: number
   /** There for 'tls' and 'wss', unless the configuration is refused for the lack of it. */
   readonly tls: TlsSettings | undefined
+  /** The ALPN identifiers that a 'tls' listener accepts. Without any, ALPN is not negotiated. */
+  readonly alpn?: readonly string[]
   /** Absent unless it takes client addresses from proxies. */
   readonly proxy?: ProxyOptions
   /** The key that says where it listens, for messages. */

@@ -112,6 +112,8 @@ interface TcpOptions {
 
 interface TlsOptions {
   readonly transport: 'tls'
+  /** Accepted ALPN identifiers, in order of preference. If empty, ALPN is not negotiated. */
+  readonly alpn: readonly string[]
   readonly tls: TlsMaterial
   readonly verifyClient: VerifyClient
 }

@@ -39,11 +39,11 @@ const GROUP_MS = 50
 /** For so long after one had to wait, all do: clients that wait for each other leave gaps, after which the rate would let the next ones in one by one. */
 const STORM_MS = 100
 
-export class Acceptor {
-  readonly #listeners: ListenerSet
+export class Acceptor<L extends ListenerSettings> {
+  readonly #listeners: ListenerSet<L>
   readonly #connectionsMax: number
-  readonly #accept: (channel: Channel, listener: ListenerSettings) => ChannelHandler
-  readonly #refused: (channel: Channel, refusal: Refusal) => void
+  readonly #accept: (channel: Channel, listener: L) => ChannelHandler
+  readonly #refused: (channel: Channel, refusal: Refusal, listener: L) => void
   readonly #limits: () => AcceptLimits
   readonly #clock: Clock
   readonly #rate: RateLimit
@@ -58,10 +58,10 @@ export class Acceptor {
 
   /** `accept` makes the handler of a connection; `refused` is told of each one over a limit. The handler says when it is gone: `released`. */
   constructor(
-    listeners: ListenerSet,
+    listeners: ListenerSet<L>,
     connectionsMax: number,
-    accept: (channel: Channel, listener: ListenerSettings) => ChannelHandler,
-    refused: (channel: Channel, refusal: Refusal) => void,
+    accept: (channel: Channel, listener: L) => ChannelHandler,
+    refused: (channel: Channel, refusal: Refusal, listener: L) => void,
     limits: () => AcceptLimits,
     clock: Clock,
   ) {
@@ -72,14 +72,6 @@ export class Acceptor {
     this.#limits = limits
     this.#clock = clock
     this.#rate = new RateLimit(clock)
-  }
-
-  get connections(): number {
-    return this.#connections
-  }
-
-  connectionsOf(listener: ListenerSettings): number {
-    return this.#countOf(listener)
   }
 
   start(): Promise<void> {
@@ -99,19 +91,19 @@ export class Acceptor {
     this.#counts.set(listener, this.#countOf(listener) - 1)
   }
 
-  #take(channel: Channel, listener: ListenerSettings): ChannelHandler {
+  #take(channel: Channel, listener: L): ChannelHandler {
     const count = this.#countOf(listener)
     // Over a limit the cheapest thing is done: nothing is read, nothing is allocated for the client.
-    if (this.#connections >= this.#connectionsMax) return this.#refuse(channel, REFUSALS.node)
-    if (count >= listener.connectionsMax) return this.#refuse(channel, REFUSALS.listener)
+    if (this.#connections >= this.#connectionsMax) return this.#refuse(channel, REFUSALS.node, listener)
+    if (count >= listener.connectionsMax) return this.#refuse(channel, REFUSALS.listener, listener)
     const { maxConnectRate, connectionsPerIpMax } = this.#limits()
     const source = hostOf(channel.remote)
     const fromSource = this.#sources.get(source) ?? 0
-    if (connectionsPerIpMax > 0 && fromSource >= connectionsPerIpMax) return this.#refuse(channel, REFUSALS.address)
+    if (connectionsPerIpMax > 0 && fromSource >= connectionsPerIpMax) return this.#refuse(channel, REFUSALS.address, listener)
     const waitMs = this.#rate.take(1, maxConnectRate)
     if (waitMs > WAIT_MS_MAX) {
       this.#rate.take(-1, maxConnectRate)
-      return this.#refuse(channel, REFUSALS.rate)
+      return this.#refuse(channel, REFUSALS.rate, listener)
     }
     const nowMs = this.#clock.monotonic()
     if (waitMs > 0) this.#stormEndMs = nowMs + waitMs + STORM_MS
@@ -137,10 +129,10 @@ export class Acceptor {
     this.#group.push(channel)
   }
 
-  #refuse(channel: Channel, refusal: Refusal): ChannelHandler {
-    this.#refused(channel, refusal)
+  #refuse(channel: Channel, refusal: Refusal, listener: L): ChannelHandler {
+    this.#refused(channel, refusal, listener)
     channel.destroy('tryLater')
-    return CLOSED
+    return IGNORING_HANDLER
   }
 
   #countOf(listener: ListenerSettings): number {
@@ -148,7 +140,7 @@ export class Acceptor {
   }
 }
 
-const CLOSED: ChannelHandler = Object.freeze({
+export const IGNORING_HANDLER: ChannelHandler = Object.freeze({
   onData: () => undefined,
   onDrain: () => undefined,
   onEnd: () => undefined,

@@ -21,10 +21,10 @@ interface OpenListener {
 const JOINED_PACKETS = 4
 const JOINED_BYTES_MIN = 64 * 1024 * 1024
 
-export class ListenerSet {
+export class ListenerSet<L extends ListenerSettings> {
   readonly #ports: Pick<Ports, 'network' | 'files'>
   readonly #logger: Logger
-  readonly #settings: readonly ListenerSettings[]
+  readonly #settings: readonly L[]
   /** Of a message of WebSocket. */
   readonly #webSocketBytesMax: number
   /** Whether everybody who connects by the listener must know a password now. */
@@ -34,7 +34,7 @@ export class ListenerSet {
 
   constructor(
     { network, files, clock, logger }: Pick<Ports, 'network' | 'files' | 'clock' | 'logger'>,
-    settings: readonly ListenerSettings[],
+    settings: readonly L[],
     packetBytesMax: number,
     needsPassword: (settings: ListenerSettings) => boolean,
   ) {
@@ -52,7 +52,7 @@ export class ListenerSet {
   }
 
   /** Rejects with configInvalid or addressInUse; what is open by then stays so until `stop`. */
-  async start(accept: (channel: Channel, settings: ListenerSettings) => ChannelHandler): Promise<void> {
+  async start(accept: (channel: Channel, settings: L) => ChannelHandler): Promise<void> {
     for (const settings of this.#settings) {
       const entry = await this.#create(settings)
       await entry.listener.start((channel) => accept(channel, settings))
@@ -73,7 +73,7 @@ export class ListenerSet {
 
   async #create(settings: ListenerSettings): Promise<OpenListener> {
     const { network, files } = this.#ports
-    const { host, port, connectionsMax, transport, tls, proxy } = settings
+    const { host, port, connectionsMax, transport, tls, proxy, alpn = [] } = settings
     const address = { host, port, connectionsMax, ...(proxy && { proxy }) }
     const webSocket = {
       path: settings.path,
@@ -87,7 +87,7 @@ export class ListenerSet {
     const { verifyClient } = must(tls, 'a listener with TLS has certificates')
     const certificates = new CertificateFiles(files, this.#logger.scope(settings.name), must(tls, 'as above'))
     const secured = { ...address, tls: await certificates.read(), verifyClient }
-    const options: ListenOptions = transport === 'tls' ? { ...secured, transport } : { ...secured, transport, webSocket }
+    const options: ListenOptions = transport === 'tls' ? { ...secured, transport, alpn } : { ...secured, transport, webSocket }
     // Whoever serves the connections reads them again.
     return { settings, listener: network.listener(options), certificates: network.servesElsewhere === true ? undefined : certificates }
   }

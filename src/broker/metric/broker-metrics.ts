@@ -37,7 +37,6 @@ export interface DelayMeter {
 }
 
 export interface BrokerGauges extends OperationGauges {
-  connections(): number
   sessions(): number
   subscriptions(): number
   sharedGroups(): number
@@ -54,7 +53,6 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
         { reason },
       ),
     )
-  metrics.gauge('robustmq_connections', 'Open client connections.', gauges.connections)
   metrics.gauge('robustmq_sessions_connected', 'Sessions whose client is connected.', gauges.sessions)
   metrics.gauge('robustmq_delayed_messages', 'Messages that wait for the time of their publication.', gauges.delayed)
   metrics.gauge('robustmq_subscriptions', 'Subscriptions of connected sessions.', gauges.subscriptions)

@@ -18,7 +18,7 @@ export interface ClientWindow {
 }
 
 /** A connection with a session. */
-export interface ClientConnection {
+export interface SessionClient {
   readonly clientId: string
   /** Called every 10 seconds or so: rates are taken from what has passed since. */
   noteTraffic(): void
@@ -38,11 +38,11 @@ const NOTE_STEPS = 10
 const NOTE_MS = 1_000
 
 export class ConnectedClients implements ClientDirectory {
-  readonly #connections = new Map<string, ClientConnection>()
+  readonly #connections = new Map<string, SessionClient>()
   readonly #ids = new SortedKeys()
   readonly #clock: Clock
   /** Those whose traffic is still to be noted in this round. */
-  #unnoted: Iterator<ClientConnection> = [].values()
+  #unnoted: Iterator<SessionClient> = [].values()
   #step = 0
   /** Runs while there are clients. */
   #timer: Timer | undefined
@@ -51,7 +51,7 @@ export class ConnectedClients implements ClientDirectory {
     this.#clock = clock
   }
 
-  add(connection: ClientConnection): void {
+  add(connection: SessionClient): void {
     const { clientId } = connection
     this.#connections.set(clientId, connection)
     this.#ids.add(clientId)
@@ -59,7 +59,7 @@ export class ConnectedClients implements ClientDirectory {
   }
 
   /** Nothing happens when another connection has taken the place of this one. */
-  remove(connection: ClientConnection): void {
+  remove(connection: SessionClient): void {
     const { clientId } = connection
     if (this.#connections.get(clientId) !== connection) return
     this.#connections.delete(clientId)

@@ -3,7 +3,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Counter, Metrics } from '#base/port/metrics'
-import type { MessageProperties } from '#contract/client/message-client'
+import { encodeMessageProperties } from '#contract/record/message-properties'
 import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard, type TopicPolicy } from '#messaging'
 import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { MisfitReason } from './payload.ts'
@@ -13,8 +13,6 @@ export interface GuardServices {
   readonly refusals: RefusalLog
   readonly metrics: Metrics
   readonly shard: (topic: string) => Shard
-  /** In the form in which records keep them. */
-  readonly encode: (properties: MessageProperties) => Buffer
 }
 
 /** Of what is said about a payload, which may quote it. */
@@ -107,13 +105,13 @@ class SchemaGuard implements PayloadGuard {
   }
 
   deadLetter(topic: string, headers: Buffer, problem: string, { clientId }: MessageAuthor) {
-    const { shard, encode } = this.#services
+    const { shard } = this.#services
     const userProperties: (readonly [string, string])[] = [
       [DEAD_LETTER.reason, problem.replaceAll('\0', '')],
       [DEAD_LETTER.topic, topic],
     ]
     if (clientId !== undefined) userProperties.push(['dlq-client', clientId])
-    return { shard: shard(`$dlq/schema/${this.#schema}`), headers: Buffer.concat([headers, encode({ userProperties })]) }
+    return { shard: shard(`$dlq/schema/${this.#schema}`), headers: Buffer.concat([headers, encodeMessageProperties({ userProperties })]) }
   }
 }
 

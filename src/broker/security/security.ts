@@ -85,7 +85,6 @@ export class Security {
   readonly #sources: SourceSet
   readonly #failures: FailureLog
   readonly #list: AccessList
-  readonly #followers: (() => void)[] = []
   #settings: SecuritySettings
   #users: UserTable
   #bans = new BanList([])
@@ -120,13 +119,7 @@ export class Security {
     this.#settings = settings
     this.#throttle.settings = throttleOf(settings)
     this.#warn()
-    for (const changed of this.#followers) changed()
     return true
-  }
-
-  /** `changed` is called when users, rules or bans have been replaced: those who are connected have to be reviewed. */
-  follow(changed: () => void): void {
-    this.#followers.push(changed)
   }
 
   /** In force, in their order. */
@@ -142,7 +135,6 @@ export class Security {
   /** Takes other bans. Those who are connected have to be reviewed. */
   setBans(bans: BanList): void {
     this.#bans = bans
-    for (const changed of this.#followers) changed()
   }
 
   /** The ban that keeps the client out; undefined when there is none. */

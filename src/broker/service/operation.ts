@@ -11,7 +11,7 @@ import { HeapRoom } from '../alarm/heap-room.ts'
 import { MemoryAlarm } from '../alarm/memory-alarm.ts'
 import type { BrokerMetrics } from '../metric/broker-metrics.ts'
 import { SlowSubscriptions } from '../metric/slow-subscriptions.ts'
-import { OutputBudget } from '../network/output-budget.ts'
+import { MemoryBudget } from '../network/memory-budget.ts'
 import { WriteStalls } from '../network/write-stall.ts'
 import { Flapping } from '../security/flapping.ts'
 import { BrokerEvents } from '../system/events.ts'
@@ -30,9 +30,6 @@ export interface OperationParts {
   readonly alarms: Alarms
 }
 
-/** Of the memory of the node, for what waits in the queues of sockets. */
-const OUTPUT_SHARE = 0.125
-
 interface Telemetry {
   readonly spans: MessageSpans
   readonly exporter: SpanExporter
@@ -45,7 +42,7 @@ export class Operation {
   readonly diskAlarm: DiskAlarm
   readonly memoryAlarm: MemoryAlarm
   readonly heapRoom: HeapRoom
-  readonly output: OutputBudget
+  readonly memoryBudget: MemoryBudget
   readonly slowSubscriptions: SlowSubscriptions
   readonly stalls: WriteStalls
   readonly flapping: Flapping
@@ -74,8 +71,9 @@ export class Operation {
     const hasCopies = config.metaAddrs.length > 1 && config.roles.includes('engine')
     this.diskAlarm = new DiskAlarm(clock, disk, logger, alarms, limits.diskFreeMin, hasCopies, () => ports.kv.tableBytes?.() ?? 0)
     this.heapRoom = new HeapRoom(clock, memory)
-    this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapRoom, logger, alarms, limits.memoryHigh, () => this.output.queuedBytes)
-    this.output = new OutputBudget(this.#outputBytesMax(config))
+    const queuedBytes = (): number => this.memoryBudget.output.queuedBytes
+    this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapRoom, logger, alarms, limits.memoryHigh, queuedBytes)
+    this.memoryBudget = new MemoryBudget(clock, () => this.memoryAlarm.budgetBytes, mqtt.writeQueueTotal)
     this.#writeStallTimeoutMs = mqtt.writeStallTimeout
     this.stalls = new WriteStalls(clock, () => this.#writeStallTimeoutMs)
     this.flapping = new Flapping(clock, security.flapping)
@@ -94,12 +92,7 @@ export class Operation {
     this.systemValues.stop()
     this.systemTopics.stop()
     this.stalls.stop()
-  }
-
-  /** Without a setting, a share of what the process may have before publishers wait. */
-  #outputBytesMax({ mqtt }: Config): number {
-    if (mqtt.writeQueueTotal !== Number.POSITIVE_INFINITY) return mqtt.writeQueueTotal
-    return this.memoryAlarm.budgetBytes * OUTPUT_SHARE
+    this.memoryBudget.stop()
   }
 
   reload(config: Config): void {
@@ -108,7 +101,7 @@ export class Operation {
     this.systemTopics.setInterval(mqtt.sysInterval)
     this.diskAlarm.freeMinBytes = limits.diskFreeMin
     this.memoryAlarm.highBytes = limits.memoryHigh
-    this.output.bytesMax = this.#outputBytesMax(config)
+    this.memoryBudget.setOutputLimit(mqtt.writeQueueTotal)
     this.slowSubscriptions.settings = mqtt.slowSubscriptions
     this.#writeStallTimeoutMs = mqtt.writeStallTimeout
     this.flapping.settings = security.flapping

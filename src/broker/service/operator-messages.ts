@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Messages that operators publish and look at: the same logs as for clients, without a session.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
@@ -10,11 +11,11 @@ import {
   type MessageClient,
   type MessageExcerpt,
   type MessagePage,
-  type MessageProperties,
   type NewMessage,
   PAGE_BYTES_MAX,
   type ReadStart,
 } from '#contract/client/message-client'
+import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { storedMessageOf } from '#contract/record/stored-message'
 import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#messaging'
@@ -46,12 +47,6 @@ interface Reading {
 /** How far reading has got, by log. Logs that are not there begin at their first message. */
 type Places = Map<LogId, Position>
 
-/** The form in which records keep the properties of their message. */
-export interface PropertyCodec {
-  encode(properties: MessageProperties): Buffer
-  decode(headers: Buffer): MessageProperties
-}
-
 export class OperatorMessages implements MessageClient {
   readonly #publisher: Pick<Publisher, 'publishMessage'>
   readonly #router: Pick<ShardRouter, 'shard'>
@@ -59,7 +54,6 @@ export class OperatorMessages implements MessageClient {
   readonly #clock: Clock
   readonly #share: LoopShare
   readonly #levelsMax: () => number
-  readonly #properties: PropertyCodec
 
   constructor(
     publisher: Pick<Publisher, 'publishMessage'>,
@@ -67,7 +61,6 @@ export class OperatorMessages implements MessageClient {
     store: ShardStore,
     clock: Clock,
     levelsMax: () => number,
-    properties: PropertyCodec,
   ) {
     this.#publisher = publisher
     this.#router = router
@@ -75,7 +68,6 @@ export class OperatorMessages implements MessageClient {
     this.#clock = clock
     this.#share = new LoopShare(clock)
     this.#levelsMax = levelsMax
-    this.#properties = properties
   }
 
   async publish({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): Promise<void> {
@@ -88,7 +80,7 @@ export class OperatorMessages implements MessageClient {
       publisher: SYSTEM_UID,
       expiryMs: expirySeconds === undefined ? 0 : this.#clock.realtime() + expirySeconds * 1000,
       sequence: -1,
-      headers: this.#properties.encode(properties),
+      headers: encodeMessageProperties(properties),
       payload,
       author: { clientId: undefined, address: 'admin API' },
     }
@@ -172,7 +164,7 @@ export class OperatorMessages implements MessageClient {
         let headerBytes = 0
         const message = storedMessageOf(described, batch, cursor, (headers) => {
           headerBytes = headers.length
-          return this.#properties.decode(headers)
+          return decodeMessageProperties(headers)
         })
         // A copy, so that the page does not keep whole batches in memory.
         const payload = Buffer.from(message.payload.subarray(0, payloadBytesMax))

@@ -114,6 +114,20 @@ export interface Setting {
 
 // ---- clients
 
+export interface Connection {
+  readonly id: string
+  readonly node: number
+  readonly clientId?: string
+  readonly username?: string
+  readonly address: string
+  readonly listener: string
+  readonly connectedAt: string
+}
+
+export interface ConnectionTotals {
+  readonly protocols: Readonly<Record<string, number>>
+}
+
 export interface Client {
   readonly clientId: string
   readonly username?: string

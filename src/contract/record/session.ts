@@ -12,6 +12,8 @@ export interface BrokerIdentity {
  * flight of such a cursor is with some member.
  */
 export const SHARE_TENANT = '$share'
+/** The tenant of all client sessions. Every session key carries a tenant, but clients have only this one so far. */
+export const TENANT = 'default'
 
 /** Key of a session: unique within the cluster. */
 export interface SessionKey {

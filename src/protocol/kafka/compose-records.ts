@@ -30,7 +30,7 @@ export interface RecordParts {
 }
 
 export function composeRecords(
-  { ports, shared, partitions, kv, standing, properties }: KafkaContext,
+  { ports, shared, partitions, kv, standing }: KafkaContext,
   topics: KafkaTopics,
   brokers: Brokers,
 ): RecordParts {
@@ -42,7 +42,7 @@ export function composeRecords(
   const ends = new PartitionEnds(store, partitions, topics, new ViewScanner(clock, store))
   const slicer = new Slicer(clock)
   const lookup = new PartitionLookup(topics, standing, slicer)
-  const reader = new PartitionReader(clock, store, new ViewBatches(properties))
+  const reader = new PartitionReader(clock, store, new ViewBatches())
   const share = new LoopShare(clock)
   const waiters = new GrowthWaiters(partitions, store)
   topics.follow((removed) => {

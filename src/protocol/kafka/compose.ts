@@ -1,53 +1,99 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts the parts of the Kafka protocol together. Names every part and decides nothing.
-import type { Component } from '#base/component'
-import type { Config } from '#base/config/schema'
-import type { TopicRow } from '#base/config/topic-table'
-import type { ApiRoute } from '#contract/http/route'
+// Builds the Kafka protocol on the broker's shared services.
+import { kafkaListenersOf } from '#base/config/listener'
+import { LoopShare } from '#base/pace/loop-share'
+import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
-import { LiveBrokers } from './cluster/live-brokers.ts'
+import { LiveBrokers, servesKafka } from './cluster/live-brokers.ts'
 import { composeRecords } from './compose-records.ts'
-import { KafkaListener } from './connection/kafka-listener.ts'
+import { type ConnectionGround, KafkaConnection } from './connection/connection.ts'
+import { createConnectionMetrics } from './connection/connection-metrics.ts'
+import { Dispatcher } from './connection/dispatcher.ts'
+import { FrameMemory } from './connection/frame-memory.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
+import { KafkaFormat } from './record/kafka-format.ts'
+import { describeAcls } from './security/describe-acls.ts'
 import type { Service } from './service.ts'
 import { topicServices } from './topic/request/topic-services.ts'
 import { topicSideOf } from './topic/topic-side.ts'
 import { Topics } from './topic/topics.ts'
 
-export interface KafkaParts {
-  /** In the order of their start, which is after that of the logs and of what the protocols share. */
-  readonly components: readonly Component[]
-  readonly routes: readonly ApiRoute[]
-  /** The settings of MQTT topics that are in force: they say in which logs the messages of a view are. */
-  setTopics(topics: readonly TopicRow[]): void
-}
+const NAME = 'kafka'
 
-export function composeKafka(config: Config, given: Omit<KafkaContext, 'config'>): KafkaParts {
-  let inForce = config
-  const context: KafkaContext = { ...given, config: () => inForce }
-  const settings: Component = {
-    name: 'kafka settings',
-    start: async () => {},
-    stop: async () => {},
-    reload: (next) => {
-      inForce = next
-    },
+export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, cluster }: BrokerServices): Protocol {
+  const context: KafkaContext = {
+    ports: { ...ports, logger: ports.logger.scope(NAME) },
+    config,
+    shared,
+    partitions: engine.partitions,
+    kv: meta.kv,
+    tables: meta.tables,
+    nodes,
+    standing: cluster?.standing,
+    roster: cluster?.roster,
   }
   const brokers = new LiveBrokers(context)
   const topics = new Topics(context)
   const topicSide = topicSideOf(context, topics, brokers)
   const records = composeRecords(context, topics, brokers)
   const groups = composeGroups(context, topics, brokers, records)
-
-  const services: Service[] = [...topicServices(topicSide), ...records.services, ...groups.services]
-  const listener = new KafkaListener(context, brokers, services)
-
+  const services = [...topicServices(topicSide), ...records.services, ...groups.services]
   return {
-    components: [settings, topics, brokers, ...groups.components, listener],
-    routes: [...kafkaTopicRoutes(topicSide), ...kafkaGroupRoutes(groups.directory), ...kafkaConnectionRoutes(context.nodes, listener)],
+    name: NAME,
+    components: [topics, brokers, ...groups.components],
+    routes: [
+      ...kafkaTopicRoutes(topicSide),
+      ...kafkaGroupRoutes(groups.directory),
+      ...kafkaConnectionRoutes(nodes, shared.connections, NAME),
+    ],
+    frontend: servesKafka(context) ? createFrontend(context, brokers, services) : undefined,
+    recordFormat: new KafkaFormat(context.ports, engine),
     setTopics: (rows) => topics.setMqttTopics(rows),
+  }
+}
+
+function createFrontend({ ports, shared, config, standing }: KafkaContext, brokers: LiveBrokers, services: readonly Service[]): Frontend {
+  const { clock, crash } = ports
+  const { security, refusals, deadlines, connections, memoryBudget } = shared
+  const accept: Endpoint['accept'] = (channel) => {
+    const connection: KafkaConnection = new KafkaConnection(deps, channel, () => connections.remove(connection))
+    if (standing?.isIsolated === true) clock.endOfJob(() => connection.evict('failover'))
+    return connection
+  }
+  // Kafka has no registered ALPN identifier.
+  const endpoints = kafkaListenersOf(config()).map((settings): Endpoint => ({ ...settings, alpn: [], accept }))
+  const { requestBytesMax } = config().kafka
+  // The largest request must fit alongside the small ones that are always in flight.
+  const requestPool = memoryBudget.createPool(1.5 * requestBytesMax)
+  const responsePool = memoryBudget.createPool()
+  const metrics = createConnectionMetrics(ports.metrics, {
+    connections: new Map(endpoints.map((endpoint) => [endpoint.name, () => connections.count(endpoint)])),
+    requestBytes: () => requestPool.bytes,
+    responseBytes: () => responsePool.bytes,
+  })
+  const deps: ConnectionGround = {
+    clock,
+    crash,
+    security,
+    refusals,
+    deadlines,
+    metrics,
+    requestBytesMax,
+    requestPool,
+    responsePool,
+    frameMemory: new FrameMemory(),
+    share: new LoopShare(clock),
+    dispatcher: new Dispatcher(ports, [...services, describeAcls(clock, () => security.rules)]),
+    allowsPlaintextSecrets: () => config().kafka.plainWithoutTls,
+  }
+  return {
+    endpoints,
+    inWorkers: false,
+    packetBytesMax: requestBytesMax,
+    onRejected: () => metrics.refused.add(1),
+    advertise: (isOpen) => brokers.announce(isOpen),
   }
 }

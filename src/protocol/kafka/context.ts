@@ -9,7 +9,6 @@ import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { KvClient } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
-import type { PropertyCodec } from './record/property-mapping.ts'
 
 export interface KafkaContext {
   /** Its logger has the scope of Kafka. */
@@ -19,8 +18,6 @@ export interface KafkaContext {
   /** With the other protocols: logs, security, limits, alarms. */
   readonly shared: SharedParts
   readonly partitions: PartitionClient
-  /** How records keep the properties of MQTT messages. */
-  readonly properties: PropertyCodec
   readonly kv: KvClient
   readonly tables: ClusterTables
   readonly nodes: EveryNode

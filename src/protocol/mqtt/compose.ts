@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// Adds the parts of MQTT to those that all protocols share. Names every part and decides nothing.
-import type { Alarms } from '#base/alarms'
+// Builds the MQTT protocol on the broker's shared services.
+import type { Component } from '#base/component'
+import { closedListeners, type ListenerSettings, listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
-import type { Ports } from '#base/port/ports'
-import { type BrokerEvents, composeShared, type Operation } from '#broker'
-import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { MetaClient } from '#contract/client/meta-client'
-import type { ShareClient } from '#contract/client/share-client'
-import { type BrokerIdentity, EXPIRY_NEVER } from '#contract/record/session'
-import type { ShardStore } from '#messaging'
 import {
-  encodeMessageProperties,
+  type BrokerEvents,
+  type BrokerServices,
+  createListenerMetrics,
+  type Endpoint,
+  type Frontend,
+  ListenerTraffic,
+  type Protocol,
+  sessionAdminRoutes,
+} from '#broker'
+import { EXPIRY_NEVER } from '#contract/record/session'
+import { SESSION_SERVICE, SessionYields, yieldService } from '#messaging'
+import {
   LargePayloads,
   OutgoingPublish,
   PACKET_SIZE_MAX,
@@ -19,39 +24,132 @@ import {
   READER_LIMITS,
   SpareBuffers,
 } from './codec/index.ts'
-import { type ClusterParts, composeCluster } from './compose-cluster.ts'
+import { Connection } from './connection/connection.ts'
 import type { BrokerContext, MqttSettings } from './context.ts'
-import { AwaySessions } from './presence/away-sessions.ts'
-import type { ClusterSide } from './presence/membership.ts'
+import { AwaySessions, type SharedPresence } from './presence/away-sessions.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
 import { WillPublisher } from './presence/will.ts'
 import { FeedTurns } from './retained/feed-turns.ts'
+import { tellClaims } from './session/session-claims.ts'
 import { AutoSubscriber } from './topic/auto-subscribe.ts'
 import { TopicRewriter } from './topic/rewrite.ts'
 
-/** A context whose settings can be replaced, by the broker only. */
-export type OwnedContext = Omit<BrokerContext, 'config'> & { config: MqttSettings }
+const NAME = 'mqtt'
 
-/** What the broker itself answers. */
-export interface BrokerAnswers {
-  /** Of the node. */
-  readonly alarms: Alarms
-  readonly identity: () => BrokerIdentity
-  readonly tables: ClusterTables
-  /** Connections that are open. */
-  readonly connections: () => number
-  /** Closes all of them, so that the clients go to other nodes. */
-  readonly sendAway: () => Promise<void>
+/** Only this file may replace the settings. */
+type OwnedContext = Omit<BrokerContext, 'config'> & { config: MqttSettings }
+
+export function mqttProtocol(services: BrokerServices): Protocol {
+  prepareReplies()
+  const { ports, cluster } = services
+  const yields = cluster && new SessionYields(cluster.client, ports.clock, cluster.standing)
+  const context = createContext(services, yields)
+  const { sessions, away, rewriter, autoSubscriber, connections } = context
+  cluster?.server.register(
+    SESSION_SERVICE,
+    yieldService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
+  )
+  ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.count(NAME))
+
+  const lifecycle: Component = {
+    name: NAME,
+    start: () => away.start(context.identity()),
+    reload: (config) => {
+      context.config = settingsOf(config)
+      rewriter.setRules(config.mqtt.rewrite)
+      autoSubscriber.setRules(config.mqtt.autoSubscribe)
+    },
+    stop: async () => {
+      // An expiring session waits for its delayed messages, which are retried until this call.
+      await context.delayed.stop()
+      await away.stop()
+      yields?.stop()
+    },
+  }
+  const traced = () => connections.list(NAME).map((connection) => (connection as Connection).traced)
+  return {
+    name: NAME,
+    components: [lifecycle],
+    routes: sessionAdminRoutes(services, { sessions, expiry: away, traced }),
+    // A node without the broker role still publishes will messages and expires sessions.
+    frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,
+    sessions: { connected: () => sessions.connected, offline: () => away.size },
+    setTopics: () => rewriter.renew(),
+    reportRetentionHolds: (sink) => tellClaims(context, sink),
+  }
 }
 
-export interface BrokerParts {
-  readonly context: OwnedContext
-  readonly operation: Operation
-  /** Absent on a single node. */
-  readonly cluster: ClusterParts | undefined
+function createContext({ ports, shared, cluster, config }: BrokerServices, yields: SessionYields | undefined): OwnedContext {
+  const { clock, logger, meta, publisher, router, producerSequences, durableLogs, delayed, shares, events, security } = shared
+  const settings = settingsOf(config())
+  const { topicLevelsMax } = settings
+  const sessions = new SessionRegistry()
+  const wills = new WillPublisher(publisher, router, producerSequences, durableLogs, meta, clock, ({ clientId }, will) =>
+    security.mayPublishLater('will', { ...will, clientId }),
+  )
+  // A session's sequences outlive the session while one of its delayed messages is being published.
+  const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => producerSequences.forget(uids)) }
+  const emitExpired: BrokerEvents['tell'] = (...event) => {
+    shared.metrics.sessionsExpired.add(1)
+    events.tell(...event)
+  }
+  const presence: SharedPresence | undefined = cluster && {
+    watch: cluster.sessionWatch,
+    standing: cluster.standing,
+    onChange: ({ clientId, epoch }) => void sessions.displace(clientId, epoch),
+  }
+  return {
+    ...shared,
+    random: ports.random.stream('broker'),
+    config: settings,
+    feedTurns: new FeedTurns(),
+    sessions,
+    sequences,
+    displace: yields?.displace,
+    away: new AwaySessions(meta, sequences, wills, shares, { tell: emitExpired }, clock, logger, presence),
+    wills,
+    rewriter: new TopicRewriter(topicLevelsMax, settings.rewrite),
+    autoSubscriber: new AutoSubscriber(settings.autoSubscribe),
+    readerLimits: { ...READER_LIMITS, packetSizeMax: settings.maxPacketSize, topicLevelsMax },
+    propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
+    outgoingPublish: new OutgoingPublish(),
+    spareBuffers: new SpareBuffers(),
+    largePayloads: new LargePayloads(),
+  }
 }
 
-export const settingsOf = ({ mqtt, mqttOfflineMessage }: Config): MqttSettings => ({
+function createFrontend({ ports, config }: BrokerServices, context: BrokerContext): Frontend {
+  const { clock, logger, metrics, connections } = context
+  const { connectionsMax, maxPacketSize } = config().mqtt
+  const closed = closedListeners(config()).join(' ')
+  if (closed !== '') logger.log('info', 'no certificate, no TLS: set tls.cert and tls.key', { closed })
+  if (ports.network.channelsMax < connectionsMax) {
+    logger.log('warn', 'there can be fewer connections than mqtt.connections_max', {
+      possible: ports.network.channelsMax,
+      configured: connectionsMax,
+      advice: 'raise the limit on open files (ulimit -n)',
+    })
+  }
+  const endpointOf = (settings: ListenerSettings): Endpoint => {
+    const { name, admission } = settings
+    const meters = createListenerMetrics(ports.metrics, name, () => connections.count(endpoint))
+    const listener = { name, admission, traffic: new ListenerTraffic(clock, settings, meters) }
+    const endpoint: Endpoint = { ...settings, alpn: ['mqtt'], accept: (channel) => new Connection(context, channel, listener) }
+    return endpoint
+  }
+  return {
+    endpoints: listenersOf(config()).map(endpointOf),
+    inWorkers: true,
+    connectionsMax,
+    packetBytesMax: maxPacketSize,
+    onRejected: (limit) => {
+      metrics.connectionsRefused.add(1)
+      if (limit !== undefined) metrics.limits[limit].add(1)
+    },
+  }
+}
+
+const settingsOf = ({ mqtt, mqttOfflineMessage }: Config): MqttSettings => ({
   ...mqtt,
   maxPacketSize: Math.min(mqtt.maxPacketSize, PACKET_SIZE_MAX),
   storeQos0: mqttOfflineMessage.storeQos0,
@@ -61,58 +159,3 @@ export const settingsOf = ({ mqtt, mqttOfflineMessage }: Config): MqttSettings =
   },
   sessionExpiryMaxSeconds: Math.min(Math.floor(mqtt.sessionExpiryMax / 1000), EXPIRY_NEVER),
 })
-
-export function composeBroker(
-  ports: Ports,
-  config: Config,
-  meta: MetaClient,
-  store: ShardStore & ShareClient,
-  answers: BrokerAnswers,
-  side?: ClusterSide,
-): BrokerParts {
-  prepareReplies()
-  const { mqtt } = config
-  const settings = settingsOf(config)
-  const sessions = new SessionRegistry()
-  const cluster = side && composeCluster(ports, ports.logger.scope('broker'), side, store, { sendAway: answers.sendAway, sessions })
-  const remembered = cluster?.sequences ?? store
-  const { shared, operation } = composeShared(ports, config, meta, store, {
-    ...answers,
-    encodeProperties: encodeMessageProperties,
-    sequences: remembered,
-    delayedWatch: side?.delayedWatch,
-    side,
-    settings: () => context.config,
-    connected: () => sessions.connected,
-    away: () => context.away.size,
-  })
-  const { clock, logger, publisher, router, durableLogs, delayed, shares, events, security } = shared
-  const wills = new WillPublisher(publisher, router, remembered, durableLogs, meta, clock, ({ clientId }, will) =>
-    security.mayPublishLater('will', { ...will, clientId }),
-  )
-  // The sequences of a session outlive it as long as a message of its is being published under one.
-  const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => remembered.forget(uids)) }
-  const tellExpired: BrokerEvents['tell'] = (...event) => {
-    shared.metrics.sessionsExpired.add(1)
-    events.tell(...event)
-  }
-  const context: OwnedContext = {
-    ...shared,
-    random: ports.random.stream('broker'),
-    config: settings,
-    feedTurns: new FeedTurns(),
-    sessions,
-    sequences,
-    membership: cluster?.membership,
-    away: new AwaySessions(meta, sequences, wills, shares, { tell: tellExpired }, clock, logger, cluster?.presence),
-    wills,
-    rewriter: new TopicRewriter(mqtt.topicLevelsMax, mqtt.rewrite),
-    autoSubscriber: new AutoSubscriber(mqtt.autoSubscribe),
-    readerLimits: { ...READER_LIMITS, packetSizeMax: settings.maxPacketSize, topicLevelsMax: mqtt.topicLevelsMax },
-    propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
-    outgoingPublish: new OutgoingPublish(),
-    spareBuffers: new SpareBuffers(),
-    largePayloads: new LargePayloads(),
-  }
-  return { context, operation, cluster }
-}

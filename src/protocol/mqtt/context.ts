@@ -3,11 +3,11 @@
 import type { Config } from '#base/config/schema'
 import type { Random } from '#base/port/random'
 import type { SharedParts } from '#broker'
+import type { Displace } from '#contract/client/meta-client'
 import type { ExpirySeconds } from '#contract/record/session'
 import type { OfflineLimit, ShardSequences } from '#messaging'
 import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits, SpareBuffers } from './codec/index.ts'
 import type { AwaySessions } from './presence/away-sessions.ts'
-import type { Membership } from './presence/membership.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
 import type { WillPublisher } from './presence/will.ts'
 import type { FeedTurns } from './retained/feed-turns.ts'
@@ -30,8 +30,8 @@ export interface BrokerContext extends SharedParts {
   readonly sessions: SessionRegistry
   /** What logs remember of sessions that are over: in a cluster for a while longer, as another node may have one of their messages under way. */
   readonly sequences: Pick<ShardSequences, 'forget'>
-  /** Absent on a single node. */
-  readonly membership: Membership | undefined
+  /** Asks another broker to release a session that is being taken over. Undefined on a single node. */
+  readonly displace: Displace | undefined
   readonly away: AwaySessions
   readonly wills: WillPublisher
   readonly rewriter: TopicRewriter
@@ -44,6 +44,3 @@ export interface BrokerContext extends SharedParts {
   readonly spareBuffers: SpareBuffers
   readonly largePayloads: LargePayloads
 }
-
-/** Every key carries a tenant; there is one so far. */
-export const TENANT = 'default'

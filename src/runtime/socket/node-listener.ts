@@ -39,8 +39,7 @@ export class NodeListener implements Listener {
     this.#acceptFailures = new AcceptFailures(logger)
     this.#gate = gate
     this.#proxy = proxy?.protocolKey === undefined ? undefined : new ProxyFront(proxy.trusted, proxy.protocolKey, logger)
-    this.#tls =
-      'tls' in options ? new TlsFront({ ...options, protocol: options.transport === 'tls' ? 'mqtt' : 'http/1.1' }, logger) : undefined
+    this.#tls = 'tls' in options ? new TlsFront({ alpn: ['http/1.1'], ...options }, logger) : undefined
     this.#webSocket = 'webSocket' in options ? new WebSocketFront(options, logger, gate) : undefined
     this.#server = createServer({ noDelay: true, highWaterMark: HIGH_WATER_BYTES, allowHalfOpen: true })
     if (options.connectionsMax !== undefined) this.#server.maxConnections = options.connectionsMax + HANDSHAKES_MAX

@@ -20,7 +20,7 @@ export class HttpsFront {
 
   /** The present 'connection' listeners of `server` get TLS sockets from now on. Throws configInvalid. */
   constructor(server: Server, tls: TlsMaterial, logger: Logger) {
-    this.#tls = new TlsFront({ tls, verifyClient: 'none', protocol: 'http/1.1', plaintextAnswer: PLAINTEXT_ANSWER }, logger)
+    this.#tls = new TlsFront({ tls, verifyClient: 'none', alpn: ['http/1.1'], plaintextAnswer: PLAINTEXT_ANSWER }, logger)
     const listeners = server.listeners('connection')
     server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#take(socket))
     this.#tls.server.on('secureConnection', (socket: TLSSocket) => {

@@ -18,8 +18,8 @@ const HANDSHAKE_RECORD = 0x16
 export interface TlsFrontOptions {
   readonly tls: TlsMaterial
   readonly verifyClient: VerifyClient
-  /** What is spoken inside, as ALPN names it. A client that asks for something else by name is refused (RFC 7301). */
-  readonly protocol: 'mqtt' | 'http/1.1'
+  /** Accepted ALPN identifiers. A client that offers only others is refused (RFC 7301). If empty, ALPN is not negotiated. */
+  readonly alpn: readonly string[]
   /** Sent to a peer that does not speak TLS, before it is disconnected. */
   readonly plaintextAnswer?: string
 }
@@ -40,7 +40,7 @@ export class TlsFront {
   #identities: Identities
 
   /** Throws configInvalid. */
-  constructor({ tls, verifyClient, protocol, plaintextAnswer }: TlsFrontOptions, logger: Logger) {
+  constructor({ tls, verifyClient, alpn, plaintextAnswer }: TlsFrontOptions, logger: Logger) {
     this.#verifyClient = verifyClient
     this.#complaint = new Complaint(logger, 'info', 'a TLS handshake failed', COMPLAINT_MS_MIN)
     this.#unexpectedHeader = new Complaint(logger, 'warn', UNEXPECTED_PROXY_HEADER, COMPLAINT_MS_MIN)
@@ -50,7 +50,7 @@ export class TlsFront {
       ...this.#identities.options,
       handshakeTimeout: HANDSHAKE_MS_MAX,
       // A list of protocols would be copied for each connection, and kept with it.
-      ALPNCallback: ({ protocols }) => (protocols.includes(protocol) ? protocol : undefined),
+      ALPNCallback: alpn.length === 0 ? undefined : ({ protocols }) => alpn.find((name) => protocols.includes(name)),
       requestCert: verifyClient !== 'none',
       rejectUnauthorized: verifyClient === 'required',
       SNICallback: (host, done) => done(null, contextFor(this.#identities, host)),

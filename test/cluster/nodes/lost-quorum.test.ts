@@ -42,7 +42,7 @@ test('an isolated node disconnects and refuses MQTT and Kafka clients, and a wil
 
   await until(() => [2, 3].some((node) => cluster.process(node).stderr.includes('a broker was not heard any more')))
   links.repair()
-  await isolated.untilWritten('took this broker for dead')
+  await isolated.untilWritten('has fenced this broker')
   const { client: returned } = await RawClient.connectPatiently(isolated.port, 'device', PERSISTENT)
   returned.send({ cmd: 'publish', topic: 'status', payload: 'online', qos: 1, retain: false, dup: false, messageId: 1 })
   assert.equal(String((await watcher.next('publish')).payload), 'online')

@@ -56,6 +56,25 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     operands: [CLIENT],
     done: 'client {clientId} is disconnected',
   }),
+  command('connections list', 'GET /connections', 'List the connections of all protocols', {
+    shows: 'pages',
+    options: [
+      option('protocol NAME', 'query.protocol', 'Only connections of this protocol'),
+      clientIdWith('Only clients whose id contains TEXT'),
+      option('username NAME', 'query.username', 'Only clients of this user'),
+      FROM_ADDRESS,
+      option('listener NAME', 'query.listener', 'Only clients of this listener'),
+    ],
+    columns: columns('ID id', 'PROTOCOL protocol', 'CLIENT clientId', 'USER username', 'ADDRESS address', 'CONNECTED connectedAt ago'),
+  }),
+  command('connections count', 'GET /stats/connections', 'Count open connections by protocol', {
+    shows: 'one',
+    options: [option('node NUMBER', 'query.node', 'Only connections to this node', 'number')],
+  }),
+  command('connections kick', 'DELETE /connections/{id}', 'Close a connection; the client may reconnect', {
+    operands: [operand('ID', 'path.id', 'As shown in the list')],
+    done: 'the connection {id} is closed',
+  }),
   command('sessions list', 'GET /sessions', 'List sessions, also of clients that are away', {
     shows: 'pages',
     options: [

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The connected clients, page by page, and a search among them.
-import type { Client } from '../../api/answers.ts'
-import { useListed } from '../../api/listed.ts'
+// The searchable list of connected clients, with one table for each protocol.
+import type { Client, Connection, ConnectionTotals } from '../../api/answers.ts'
+import { type ListFilter, useListed } from '../../api/listed.ts'
+import { usePolled } from '../../api/polled.ts'
 import { formatCount, formatRate, formatSince } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
-import { Search, searched } from '../../part/search.tsx'
+import { Choice, Search, searched } from '../../part/search.tsx'
 import type { Column } from '../../part/table.tsx'
 import { Title } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
@@ -31,6 +32,25 @@ const COLUMNS: readonly Column<Client>[] = [
   { title: 'Node', kind: 'number', isWide: true, show: ({ node }) => node },
 ]
 
+const CONNECTION_COLUMNS: readonly Column<Connection>[] = [
+  { title: 'Client id', kind: 'name', show: ({ clientId }) => clientId ?? <span class="muted">none</span> },
+  { title: 'User', isWide: true, show: ({ username }) => username ?? <span class="muted">none</span> },
+  { title: 'Address', show: ({ address }) => address },
+  { title: 'Connected', show: ({ connectedAt }) => formatSince(connectedAt) },
+  { title: 'Listener', isWide: true, show: ({ listener }) => listener },
+  { title: 'Node', kind: 'number', isWide: true, show: ({ node }) => node },
+]
+const POLL_MS = 5000
+
+const labelOf = (protocol: string): string => (protocol === 'mqtt' ? 'MQTT' : protocol.charAt(0).toUpperCase() + protocol.slice(1))
+
+/** A page cursor belongs to one table, so turning a page also selects the protocol of that table. */
+function withProtocol(query: URLSearchParams, protocol: string): URLSearchParams {
+  const changed = new URLSearchParams(query)
+  changed.set('protocol', protocol)
+  return changed
+}
+
 export function ClientsPage({ api, place: { query } }: PageProps) {
   const filter = {
     clientId: searched(query, 'clientId', true),
@@ -39,7 +59,13 @@ export function ClientsPage({ api, place: { query } }: PageProps) {
     listener: searched(query, 'listener'),
   }
   const page = useListed<Client>(api, '/clients', filter, query)
-  const total = page.value?.meta.total ?? 0
+  const mqttCount = page.value?.meta.total ?? 0
+  const counts = usePolled('/stats/connections', POLL_MS, () => api.get<ConnectionTotals>('/stats/connections')).value?.protocols ?? {}
+  const selected = query.get('protocol') ?? (query.has('after') ? 'mqtt' : undefined)
+  const isShown = (protocol: string): boolean => selected === undefined || selected === protocol
+  const others = Object.keys(counts).filter((protocol) => protocol !== 'mqtt' && (counts[protocol] !== 0 || protocol === selected))
+  const total = others.reduce((sum, protocol) => sum + (counts[protocol] ?? 0), mqttCount)
+  const choices = ['mqtt', ...others].map((protocol) => [protocol, labelOf(protocol)] as const)
   return (
     <>
       <Title text="Clients" note={page.value && `${formatCount(total)} connected`} />
@@ -52,13 +78,48 @@ export function ClientsPage({ api, place: { query } }: PageProps) {
           ['address', 'Address is'],
           ['listener', 'Listener is'],
         ]}
-      />
+      >
+        {others.length > 0 && (
+          <Choice path={PATH} place={query} name="protocol" label="Protocol" options={[['', 'All protocols'], ...choices]} />
+        )}
+      </Search>
+      {others.length > 0 && isShown('mqtt') && <h2>MQTT</h2>}
+      {isShown('mqtt') && (
+        <List
+          label="Clients"
+          page={page}
+          keyOf={({ clientId }) => clientId}
+          columns={COLUMNS}
+          empty={mqttCount === 0 ? 'No client is connected.' : 'No connected client fits. Those that are away are among the sessions.'}
+          path={PATH}
+          place={withProtocol(query, 'mqtt')}
+        />
+      )}
+      {others.filter(isShown).map((protocol) => (
+        <Connections key={protocol} api={api} protocol={protocol} filter={filter} query={withProtocol(query, protocol)} />
+      ))}
+    </>
+  )
+}
+
+interface ConnectionsProps extends Pick<PageProps, 'api'> {
+  readonly protocol: string
+  readonly filter: ListFilter
+  readonly query: URLSearchParams
+}
+
+/** The table of a protocol without sessions, whose clients may open several connections under one client id. */
+function Connections({ api, protocol, filter, query }: ConnectionsProps) {
+  const page = useListed<Connection>(api, '/connections', { ...filter, protocol }, query)
+  return (
+    <>
+      <h2>{labelOf(protocol)}</h2>
       <List
-        label="Clients"
+        label={`${labelOf(protocol)} connections`}
         page={page}
-        keyOf={({ clientId }) => clientId}
-        columns={COLUMNS}
-        empty={total === 0 ? 'No client is connected.' : 'No connected client fits. Those that are away are among the sessions.'}
+        keyOf={({ id }) => id}
+        columns={CONNECTION_COLUMNS}
+        empty="No connection matches."
         path={PATH}
         place={query}
       />

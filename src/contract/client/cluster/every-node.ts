@@ -11,6 +11,7 @@ export const NODE_PARTS = Object.freeze([
   'stats',
   'logs',
   'clients',
+  'connections',
   'sessions',
   'subscriptions',
   'sharedGroups',

@@ -4,19 +4,28 @@ import { hostOf, unmapped } from '#base/address'
 import { errorOf, isPlatformError } from '#base/error'
 import type { LoopShare } from '#base/pace/loop-share'
 import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
-import type { DeadlineWheel, Expiring, RefusalLog } from '#broker'
+import {
+  type Access,
+  type ClientConnection,
+  type DeadlineWheel,
+  type Expiring,
+  type RefusalLog,
+  type SaslDeps,
+  SaslLogin,
+  type SaslPeer,
+} from '#broker'
 import { readHeader } from '../codec/api.ts'
-import { Login, type LoginGround } from '../security/login.ts'
-import { respondRaw } from '../security/sasl.ts'
+import { NO_RIGHTS, RuleRights } from '../security/rule-rights.ts'
+import { respondRaw, type SaslCaller } from '../security/sasl.ts'
 import type { Rights } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
-import type { Dispatcher, Guest, Response } from './dispatcher.ts'
+import type { Dispatcher, Response } from './dispatcher.ts'
 import { Intake, type IntakeGround, type SideOwner } from './intake.ts'
 import { Outlet, type OutletGround } from './outlet.ts'
 import { objectionToSize } from './request-size.ts'
 
 /** What all connections have in common. */
-export interface ConnectionGround extends LoginGround, IntakeGround, OutletGround {
+export interface ConnectionGround extends SaslDeps, IntakeGround, OutletGround {
   readonly dispatcher: Dispatcher
   readonly refusals: RefusalLog
   readonly deadlines: DeadlineWheel
@@ -41,18 +50,21 @@ export const LOGIN_MS_MAX = 30_000
 export const IDLE_MS_MAX = 10 * 60_000
 /** For the requests that a client has left behind. */
 const LEFT_MS_MAX = 30_000
+/** How long requests in flight may take when the node stops. */
+const SHUTDOWN_MS_MAX = 2_000
 /** The only request whose response is commonly megabytes. */
 const FETCH_KEY = 1
 /** Of texts that a client has chosen, in the log. */
 const LOGGED_LENGTH_MAX = 256
 
-export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiring {
+export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCaller, SaslPeer, SideOwner, Expiring {
   readonly borrowsChunks = true
   readonly address: string
   readonly isTls: boolean
   readonly localHost: string
   readonly certificate: ClientCertificate | undefined
-  readonly login: Login
+  readonly login: SaslLogin
+  usesRawSasl = false
   readonly #ground: ConnectionGround
   readonly #channel: Channel
   readonly #released: () => void
@@ -67,6 +79,8 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
   #leftMs = Number.POSITIVE_INFINITY
   #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
+  #rights = NO_RIGHTS
+  #onShutDown: (() => void) | undefined
   #isSizeChecked = false
   #isYielding = false
   /** No further request is begun. */
@@ -83,7 +97,7 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     this.isTls = channel.transport === 'tls'
     this.localHost = unmapped(channel.localHost?.() ?? '127.0.0.1')
     this.certificate = channel.certificate
-    this.login = new Login(ground, this)
+    this.login = new SaslLogin(ground, this)
     this.#intake = new Intake(ground, channel, this)
     this.#outlet = new Outlet(ground, channel, this)
     this.#acceptedMs = this.#activeMs = ground.clock.monotonic()
@@ -104,7 +118,7 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
   }
 
   get rights(): Rights {
-    return this.login.rights
+    return this.#rights
   }
 
   get isClosed(): boolean {
@@ -139,19 +153,35 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     this.#ground.refusals.refused({ clientId, address: this.address }, sentence, Object.fromEntries(cut), `${this.address} ${clientId}`)
   }
 
-  /** After a change of users or bans. Changed rules need nothing: each request asks them. */
-  review(): void {
-    const refusal = this.login.review()
+  onAccessChanged(access: Access | undefined): void {
+    this.#rights = access === undefined ? NO_RIGHTS : new RuleRights(this.#ground.security, access, this)
+  }
+
+  /** Changed ACL rules need no action here, because every request is authorized. */
+  reauthorize(): void {
+    const refusal = this.login.reauthorize()
     if (refusal !== undefined) this.expel(refusal.why)
     else this.#watch()
   }
 
-  /** The node stops: requests under way are answered, those that wait for something are told not to. */
-  shutDown(): void {
+  /** Kafka has no reason code for failover: a client that loses its connection refreshes its metadata from another broker. */
+  evict(reason: 'operator' | 'failover'): void {
+    if (reason === 'operator') this.expel('an operator has asked for it')
+    else this.destroy()
+  }
+
+  /** Answers the requests in flight, and ends long polls early. */
+  async shutDown(): Promise<void> {
     if (this.#turns.length === 0 && this.#outlet.unreadBytes === 0) this.destroy()
     this.#takeNoMore()
     this.#endWaits()
     this.#send()
+    if (this.#isChannelClosed) return
+    const timeout = this.#ground.clock.after(SHUTDOWN_MS_MAX, () => this.destroy())
+    await new Promise<void>((resolve) => {
+      this.#onShutDown = resolve
+    })
+    timeout.cancel()
   }
 
   destroy(): void {
@@ -166,14 +196,14 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     const nowMs = clock.monotonic()
     // A member of a group may wait for the others as long as it has asked to.
     const idleMs = (this.#turns.length > 0 ? nowMs : this.#activeMs) + IDLE_MS_MAX
-    const loginMs = this.login.isWelcome ? nowMs + this.login.expiresAtMs - clock.realtime() : this.#acceptedMs + LOGIN_MS_MAX
+    const loginMs = this.login.isAdmissible ? nowMs + this.login.expiresAtMs - clock.realtime() : this.#acceptedMs + LOGIN_MS_MAX
     return Math.min(idleMs, loginMs, this.#leftMs + LEFT_MS_MAX)
   }
 
   onDeadline(): void {
-    const refusal = this.login.review()
+    const refusal = this.login.reauthorize()
     if (refusal !== undefined) this.expel(refusal.why)
-    else if (!this.login.isWelcome) this.expel('its client has not logged in within 30 seconds')
+    else if (!this.login.isAdmissible) this.expel('its client has not logged in within 30 seconds')
     else if (this.#intake.frames.bytes > 0 || this.#outlet.unreadBytes > 0)
       this.expel('its client has stopped in the middle of a request or response')
     // Clients keep connections that they do not need, and open them again when they do: that is no refusal.
@@ -242,8 +272,8 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     if (key === undefined) return false
     const last = this.#turns.at(-1)
     if (last !== undefined) {
-      const { dispatcher, requestRoom } = this.#ground
-      const hasRoom = this.#turns.length < TURNS_MAX && this.#intake.underWayBytes < TURNS_BYTES_MAX && !requestRoom.isFull
+      const { dispatcher, requestPool } = this.#ground
+      const hasRoom = this.#turns.length < TURNS_MAX && this.#intake.underWayBytes < TURNS_BYTES_MAX && !requestPool.isFull
       if (!last.overlaps || !hasRoom || !dispatcher.overlaps(key)) return false
     }
     return this.#outlet.hasRoom(key === FETCH_KEY)
@@ -253,7 +283,7 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
   #checkSize(): boolean {
     const size = this.#intake.frames.nextSize
     if (size === undefined || this.#isSizeChecked) return true
-    const state = { isFirst: this.#clientId === undefined, isWelcome: this.login.isWelcome }
+    const state = { isFirst: this.#clientId === undefined, isWelcome: this.login.isAdmissible }
     const objection = objectionToSize(size, this.#ground.requestBytesMax, state)
     if (objection !== undefined) this.close(objection)
     this.#isSizeChecked = true
@@ -289,7 +319,7 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
   }
 
   #respond(frame: Buffer): Response | Promise<Response> {
-    if (this.login.expectsRaw) return respondRaw(this.login, this, frame)
+    if (this.usesRawSasl && this.login.isExchanging) return respondRaw(this, frame)
     const { header, reader } = readHeader(frame)
     this.#clientId = header.clientId
     const { dispatcher, frameMemory } = this.#ground
@@ -325,6 +355,7 @@ export class KafkaConnection implements ChannelHandler, Guest, SideOwner, Expiri
     if (!this.#isEnding || !this.#isChannelClosed) return
     this.#ground.deadlines.remove(this)
     this.#released()
+    this.#onShutDown?.()
   }
 
   #endWaits(): void {

@@ -7,16 +7,10 @@ import { API_VERSIONS_KEY, type ApiRange, type RequestHeader, readRequest, write
 import type { ReadShape, Shape } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { WireReader } from '../codec/wire-reader.ts'
-import type { Login } from '../security/login.ts'
-import { saslServices } from '../security/sasl.ts'
+import { type SaslCaller, saslServices } from '../security/sasl.ts'
 import { type Answer, type Call, type Caller, type Service, serve } from '../service.ts'
 import { API_VERSIONS, apiVersionsOf } from './api-versions.ts'
 import { createRequestMetrics, type RequestMetrics } from './connection-metrics.ts'
-
-/** A caller with what only the services of logging in get to see. */
-export interface Guest extends Caller {
-  readonly login: Login
-}
 
 /** A whole frame in pieces; none when the client gets no response. */
 export type Response = readonly Buffer[]
@@ -43,7 +37,7 @@ export class Dispatcher {
   constructor({ clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics }, services: readonly Service[]) {
     this.#clock = clock
     this.#slicer = new Slicer(clock)
-    const open = [serve(API_VERSIONS, () => versions), ...saslServices(clock, (caller) => (caller as Guest).login)]
+    const open = [serve(API_VERSIONS, () => versions), ...saslServices(clock)]
     for (const service of [...open, ...services]) {
       const { key, name } = service.api
       this.#entries.set(key, { service, needsLogin: !open.includes(service), metrics: createRequestMetrics(metrics, name) })
@@ -58,7 +52,7 @@ export class Dispatcher {
   }
 
   /** `reader` stands behind the header. Throws, or rejects, with what the service does, and with invalid or tooLarge for a request that cannot be read. */
-  respond(caller: Guest, header: RequestHeader, reader: WireReader, releaseBytes: Call['releaseBytes']): Response | Promise<Response> {
+  respond(caller: SaslCaller, header: RequestHeader, reader: WireReader, releaseBytes: Call['releaseBytes']): Response | Promise<Response> {
     const { key, version, clientId } = header
     const entry = this.#entries.get(key)
     if (entry === undefined || version < entry.service.api.versions[0] || version > entry.service.api.versions[1])
@@ -94,7 +88,7 @@ export class Dispatcher {
   }
 
   /** Only ApiVersions has a response that a client of any version can read. */
-  #refuseVersion(caller: Guest, header: RequestHeader, name: string | undefined): Response {
+  #refuseVersion(caller: SaslCaller, header: RequestHeader, name: string | undefined): Response {
     if (header.key === API_VERSIONS_KEY)
       return writeResponse(API_VERSIONS, { ...header, version: 0 }, apiVersionsOf(this.#ranges, KAFKA_ERROR.unsupportedVersion))
     caller.close(`request ${name ?? header.key} is not served in version ${header.version}`)

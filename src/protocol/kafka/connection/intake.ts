@@ -2,9 +2,9 @@
 // The receiving side of a connection: reads as far ahead as it needs to, and takes a large request only when there is room for all of it.
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
+import type { MemoryPool, PoolUser } from '#broker'
 import type { FrameMemory } from './frame-memory.ts'
 import { Frames } from './frames.ts'
-import type { MemoryRoom, Tenant } from './memory-room.ts'
 
 /** What a connection and its two sides tell each other. */
 export interface SideOwner {
@@ -19,14 +19,14 @@ export const SMALL_BYTES = 64 * 1024
 
 export interface IntakeGround {
   readonly clock: Clock
-  readonly requestRoom: MemoryRoom
+  readonly requestPool: MemoryPool
   readonly frameMemory: FrameMemory
 }
 
-export class Intake implements Tenant {
+export class Intake implements PoolUser {
   readonly frames: Frames
   readonly #clock: Clock
-  readonly #room: MemoryRoom
+  readonly #pool: MemoryPool
   readonly #channel: Pick<Channel, 'pause' | 'resume'>
   readonly #owner: SideOwner
   /** For the request that is being received. */
@@ -38,13 +38,13 @@ export class Intake implements Tenant {
   #waitsForNode = false
   #isPaused = false
 
-  constructor({ clock, requestRoom, frameMemory }: IntakeGround, channel: Pick<Channel, 'pause' | 'resume'>, owner: SideOwner) {
+  constructor({ clock, requestPool, frameMemory }: IntakeGround, channel: Pick<Channel, 'pause' | 'resume'>, owner: SideOwner) {
     this.frames = new Frames(frameMemory)
     this.#clock = clock
-    this.#room = requestRoom
+    this.#pool = requestPool
     this.#channel = channel
     this.#owner = owner
-    requestRoom.enter(this)
+    requestPool.register(this)
   }
 
   /** Of the requests that were taken and are not answered yet. */
@@ -63,14 +63,14 @@ export class Intake implements Tenant {
     this.#waitsForNode = waitsForNode
     if (frame.length > SMALL_BYTES) this.#sinceMs = this.#clock.monotonic()
     this.#underWayBytes += frame.length
-    this.#room.change(frame.length)
+    this.#pool.change(frame.length)
     this.#unreserve()
     return frame
   }
 
   answered(bytes: number): void {
     this.#underWayBytes -= bytes
-    this.#room.change(-bytes)
+    this.#pool.change(-bytes)
   }
 
   /** Pauses or resumes the channel, after frames have come or were taken. */
@@ -86,14 +86,14 @@ export class Intake implements Tenant {
   close(): void {
     this.frames.clear()
     this.#unreserve()
-    this.#room.leave(this)
+    this.#pool.unregister(this)
   }
 
   evict(): void {
     this.#owner.expel('a large request of its client is slow to come or to end, and others wait for the memory')
   }
 
-  onRoom(): void {
+  onMemoryAvailable(): void {
     this.#owner.proceed()
   }
 
@@ -101,15 +101,15 @@ export class Intake implements Tenant {
   #reserve(): boolean {
     if (this.#reservedBytes > 0) return true
     const bytes = this.frames.nextSize ?? 0
-    if (!this.#room.ask(this, bytes)) return false
-    this.#room.change(bytes)
+    if (!this.#pool.request(this, bytes)) return false
+    this.#pool.change(bytes)
     this.#reservedBytes = bytes
     this.#sinceMs = this.#clock.monotonic()
     return true
   }
 
   #unreserve(): void {
-    this.#room.change(-this.#reservedBytes)
+    this.#pool.change(-this.#reservedBytes)
     this.#reservedBytes = 0
   }
 }

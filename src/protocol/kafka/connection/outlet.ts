@@ -3,8 +3,8 @@
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
+import type { MemoryPool, PoolUser } from '#broker'
 import type { SideOwner } from './intake.ts'
-import type { MemoryRoom, Tenant } from './memory-room.ts'
 
 /** With more than this unread, no request of the connection is begun. */
 const UNREAD_BYTES_MAX = 256 * 1024
@@ -12,11 +12,11 @@ const CLOSE_GRACE_MS = 5_000
 
 export interface OutletGround {
   readonly clock: Clock
-  readonly responseRoom: MemoryRoom
+  readonly responsePool: MemoryPool
   readonly metrics: { readonly bytesSent: Counter }
 }
 
-export class Outlet implements Tenant {
+export class Outlet implements PoolUser {
   readonly #ground: OutletGround
   readonly #channel: Channel
   readonly #owner: SideOwner
@@ -32,7 +32,7 @@ export class Outlet implements Tenant {
     this.#ground = ground
     this.#channel = channel
     this.#owner = owner
-    ground.responseRoom.enter(this)
+    ground.responsePool.register(this)
   }
 
   get unreadBytes(): number {
@@ -48,9 +48,9 @@ export class Outlet implements Tenant {
   /** Whether a request may be begun. `mayBeLarge`: its response needs room that all connections share. The owner is told when it may proceed. */
   hasRoom(mayBeLarge: boolean): boolean {
     if (this.#isClosed) return true
-    const { responseRoom } = this.#ground
-    if (this.unreadBytes > (responseRoom.isFull ? 0 : UNREAD_BYTES_MAX)) return false
-    return !mayBeLarge || responseRoom.ask(this, 0)
+    const { responsePool } = this.#ground
+    if (this.unreadBytes > (responsePool.isFull ? 0 : UNREAD_BYTES_MAX)) return false
+    return !mayBeLarge || responsePool.request(this, 0)
   }
 
   send(pieces: readonly Buffer[]): void {
@@ -62,7 +62,7 @@ export class Outlet implements Tenant {
       bytes += piece.length
     }
     this.#piecesBytes += bytes
-    this.#ground.responseRoom.change(bytes)
+    this.#ground.responsePool.change(bytes)
     this.#ground.metrics.bytesSent.add(bytes)
   }
 
@@ -73,7 +73,7 @@ export class Outlet implements Tenant {
     const goneBytes = this.#queuedBytes + handedBytes - queuedBytes
     if (goneBytes > 0 || this.#queuedBytes === 0) this.#progressMs = this.#ground.clock.monotonic()
     this.#queuedBytes = queuedBytes
-    this.#ground.responseRoom.change(-goneBytes)
+    this.#ground.responsePool.change(-goneBytes)
   }
 
   /** Sends what there is, and closes the channel after it. */
@@ -84,8 +84,8 @@ export class Outlet implements Tenant {
 
   /** The channel is closed, or being destroyed. */
   close(): void {
-    this.#ground.responseRoom.change(-this.unreadBytes)
-    this.#ground.responseRoom.leave(this)
+    this.#ground.responsePool.change(-this.unreadBytes)
+    this.#ground.responsePool.unregister(this)
     this.#pieces = []
     this.#piecesBytes = this.#queuedBytes = 0
     this.#isClosed = true
@@ -95,7 +95,7 @@ export class Outlet implements Tenant {
     this.#owner.expel('its client does not read its responses, and others wait for the memory')
   }
 
-  onRoom(): void {
+  onMemoryAvailable(): void {
     this.#owner.proceed()
   }
 

@@ -9,9 +9,10 @@ import type { Ports } from '#base/port/ports'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { KeepsMessage, PackedFormat, Remainder, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { encodeMessageProperties } from '#contract/record/message-properties'
 import { ATTRIBUTE, PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { openRecords } from './kafka-record-cursor.ts'
-import { isUtf8, type PropertyCodec, propertiesOf } from './property-mapping.ts'
+import { isUtf8, propertiesOf } from './property-mapping.ts'
 import { thinBatch } from './thin-batch.ts'
 
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
@@ -29,14 +30,12 @@ const MESSAGE_OVERHEAD_BYTES = 64
 export class KafkaFormat implements PackedFormat {
   readonly #ports: FormatPorts
   readonly #logs: Pick<EngineClient, 'describe'>
-  readonly #properties: PropertyCodec
   readonly #unreadable: Counter
   #warnAgainMs = Number.NEGATIVE_INFINITY
 
-  constructor(ports: FormatPorts, logs: Pick<EngineClient, 'describe'>, properties: PropertyCodec) {
+  constructor(ports: FormatPorts, logs: Pick<EngineClient, 'describe'>) {
     this.#ports = ports
     this.#logs = logs
-    this.#properties = properties
     this.#unreadable = ports.metrics.counter(
       'robustmq_kafka_unreadable_batches_total',
       'Times that messages of a Kafka batch were left out for MQTT subscribers or connectors, because it could not be decoded.',
@@ -69,7 +68,7 @@ export class KafkaFormat implements PackedFormat {
           break
         }
         const properties = propertiesOf(records, { partition, offset })
-        const headers = this.#properties.encode(properties.isText ? { ...properties, isText: yield* isUtf8(bytes, value) } : properties)
+        const headers = encodeMessageProperties(properties.isText ? { ...properties, isText: yield* isUtf8(bytes, value) } : properties)
         const delta = offset - batch.basePosition
         builder.append(builder.topic(topic), QOS_1_WITH_HEADERS, PUBLISHER_NONE, 0, -1, headers, bytes, value.start, value.end, delta)
         if (builder.size < PART_BYTES) continue

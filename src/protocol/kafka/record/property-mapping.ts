@@ -8,12 +8,6 @@ import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#co
 import type { Header } from './kafka-batch-writer.ts'
 import type { KafkaRecordCursor, Span } from './kafka-record-cursor.ts'
 
-/** Between the properties of a message and the bytes in which its record keeps them. */
-export interface PropertyCodec {
-  encode(properties: MessageProperties): Buffer
-  decode(headers: Buffer): MessageProperties
-}
-
 /** Further headers of a record do not reach MQTT. */
 const HEADERS_MAX = 1000
 const HEADERS_BYTES_MAX = 2 * 1024 * 1024

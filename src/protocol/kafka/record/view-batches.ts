@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stored MQTT messages as Kafka batches, for views: the topic is the key, the position the offset, and the time that of the append. What was made is kept for a
 // while, since several consumer groups read the same messages shortly after each other.
+
 import { must } from '#base/assert'
 import type { LogId, Position } from '#contract/client/engine-client'
+import { decodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { encodeHeaders, KafkaBatchWriter } from './kafka-batch-writer.ts'
-import { headersOf, type PropertyCodec } from './property-mapping.ts'
+import { headersOf } from './property-mapping.ts'
 
 /** A Kafka batch on its way to a consumer. */
 export interface ServedBatch {
@@ -31,7 +33,6 @@ const KEPT_BYTES_MAX = 16 * 1024 * 1024
 const OVERHEAD_BYTES = 512
 
 export class ViewBatches {
-  readonly #properties: PropertyCodec
   readonly #keptBytesMax: number
   readonly #cursor = new RecordCursor()
   readonly #writer = new KafkaBatchWriter()
@@ -41,8 +42,7 @@ export class ViewBatches {
   /** Of the message before: most have the same as their neighbour. */
   #last = { properties: Buffer.alloc(0), kind: -1, headers: Buffer.alloc(0) as Buffer }
 
-  constructor(properties: PropertyCodec, keptBytesMax = KEPT_BYTES_MAX) {
-    this.#properties = properties
+  constructor(keptBytesMax = KEPT_BYTES_MAX) {
     this.#keptBytesMax = keptBytesMax
   }
 
@@ -111,7 +111,7 @@ export class ViewBatches {
     const isAsLong = last.kind === kind && last.properties.length === headersEnd - headersStart
     if (isAsLong && (headersStart === headersEnd || last.properties.compare(bytes, headersStart, headersEnd) === 0)) return last.headers
     const properties = Buffer.from(bytes.subarray(headersStart, headersEnd))
-    this.#last = { properties, kind, headers: encodeHeaders(headersOf(this.#properties.decode(properties), qos, retain)) }
+    this.#last = { properties, kind, headers: encodeHeaders(headersOf(decodeMessageProperties(properties), qos, retain)) }
     return this.#last.headers
   }
 }

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeAcls: shows superusers the access rules that can be said in Kafka's terms. Their order, and rules with other conditions, are lost in it (D-855).
+
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { RuleRow } from '#base/config/security-table'
 import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
+import { IMPLIED_QOS } from '#broker'
 import { api, type RequestOf } from '../codec/api.ts'
 import { int8, int16, int32, list, nullableString, string } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { ELEMENTS_MAX } from '../codec/wire-reader.ts'
 import { type Service, serve } from '../service.ts'
-import { GROUPS, KAFKA_QOS } from './rule-rights.ts'
+import { CONSUMER_GROUP } from './rule-rights.ts'
 
 const ANY = 1
 const RESOURCE = Object.freeze({ topic: 2, group: 3 })
@@ -80,7 +82,7 @@ export const describeAcls = (clock: Clock, rules: () => readonly RuleRow[]): Ser
 
 function* aclsOf(rules: readonly RuleRow[]): Generator<Acl> {
   for (const { permission, action, topics = ['#'], users = ['*'], ip = ['*'], clientIds, qos, retain } of rules) {
-    if (clientIds !== undefined || qos?.includes(KAFKA_QOS) === false || retain === true) continue
+    if (clientIds !== undefined || qos?.includes(IMPLIED_QOS) === false || retain === true) continue
     const hosts = ip.filter((network) => !network.includes('/'))
     for (const resource of topics.flatMap((topic) => resourceOf(topic, action) ?? [])) {
       const common = { ...resource, operation: OPERATION[action], permission: PERMISSION[permission] }
@@ -91,9 +93,9 @@ function* aclsOf(rules: readonly RuleRow[]): Generator<Acl> {
 
 /** Undefined for a filter that is about MQTT topics only, or depends on the client. */
 function resourceOf(filter: string, action: RuleRow['action']): Resource | undefined {
-  const isGroup = filter.startsWith(GROUPS) && action !== 'publish'
+  const isGroup = filter.startsWith(CONSUMER_GROUP.prefix) && action !== 'publish'
   const resourceType = isGroup ? RESOURCE.group : RESOURCE.topic
-  const rest = isGroup ? filter.slice(GROUPS.length) : filter
+  const rest = isGroup ? filter.slice(CONSUMER_GROUP.prefix.length) : filter
   // '#' includes the level above it.
   const name = rest.replace(/\/#$/, '')
   if (name === '#' || name === '+') return { resourceType, name: '*' }

@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the access rules mean for a Kafka client: to read a topic is to subscribe to its name, to write is to publish there (D-853, D-854).
-import type { Access, Security } from '#broker'
+import { type Access, authorize, IMPLIED_QOS, type ResourceKind, type Security } from '#broker'
 import type { Caller, Rights } from '../service.ts'
 
-/** Below it rules name consumer groups. */
-export const GROUPS = '$kafka/group/'
+export const CONSUMER_GROUP: ResourceKind = { prefix: '$kafka/group/', ignoresAclDefault: true }
 
-/** Kafka's messages are acknowledged and may come twice. */
-export const KAFKA_QOS = 1
 /** Decisions remembered for one connection; beyond it the memory is emptied and fills again. */
 const REMEMBERED_MAX = 1024
 /** Longer names are decided each time: a client could fill the memory with them. */
@@ -60,9 +57,8 @@ export class RuleRights implements Rights {
     return { read: this.#reads(topic, filter), write: filter === undefined && this.#writes(topic) }
   }
 
-  /** The id is one level, whatever its characters, so that a rule about '$kafka/group/+' is about all groups. */
   seesGroup(group: string): boolean {
-    return this.#access.mayUse(GROUPS + group.replace(/[/+#%]/g, encodeURIComponent))
+    return authorize(this.#access, 'read', { kind: CONSUMER_GROUP, name: group })
   }
 
   mayUseGroup(group: string): boolean {
@@ -79,14 +75,15 @@ export class RuleRights implements Rights {
     const known = this.#readable.get(key)
     if (known !== undefined) return known
     const may =
-      this.#access.maySubscribe(filter ?? topic, KAFKA_QOS) && (filter === undefined || !this.#access.deniesByName(topic, KAFKA_QOS))
+      authorize(this.#access, 'read', { kind: 'topic', name: filter ?? topic }) &&
+      (filter === undefined || !this.#access.deniesByName(topic, IMPLIED_QOS))
     if (key.length <= REMEMBERED_LENGTH_MAX) this.#readable.set(key, may)
     return may
   }
 
   #writes(topic: string): boolean {
     // Access remembers names, and no topic has one that is longer.
-    return this.#access.mayPublish(topic.slice(0, REMEMBERED_LENGTH_MAX), KAFKA_QOS, false)
+    return authorize(this.#access, 'write', { kind: 'topic', name: topic.slice(0, REMEMBERED_LENGTH_MAX) })
   }
 
   #deny(action: 'publish' | 'subscribe', what: string, fields: Readonly<Record<string, string | undefined>>): false {

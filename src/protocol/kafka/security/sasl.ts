@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // SaslHandshake and SaslAuthenticate. After version 0 of the handshake the messages of the mechanism come in frames of their own, without a header.
 import type { Clock } from '#base/port/clock'
+import type { SaslLogin } from '#broker'
 import { api } from '../codec/api.ts'
 import { array, bytes, int16, int64, nullableString, string } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../service.ts'
-import type { Login } from './login.ts'
 
 export const SASL_HANDSHAKE = api(
   { name: 'SaslHandshake', key: 17, versions: [0, 1] },
@@ -20,27 +20,42 @@ export const SASL_AUTHENTICATE = api(
 )
 
 const NOTHING = Buffer.alloc(0)
+const HANDSHAKE_ERRORS = Object.freeze({
+  needsTls: 'its client would send a password or token without TLS; use kafka.tls_port or SCRAM, or set kafka.plain_without_tls',
+  unsupported: 'the SASL mechanism of its client is not offered',
+})
 
-export function saslServices(clock: Clock, loginOf: (caller: Caller) => Login): readonly Service[] {
+/** A caller with the state that only the SASL requests use. */
+export interface SaslCaller extends Caller {
+  readonly login: SaslLogin
+  /** Whether the last handshake had version 0, after which SASL messages have no request header. */
+  usesRawSasl: boolean
+}
+
+export function saslServices(clock: Clock): readonly Service[] {
   const handshake = serve(SASL_HANDSHAKE, ({ mechanism }, { caller, version, clientId }) => {
-    const login = loginOf(caller)
+    const connection = caller as SaslCaller
+    const { login } = connection
     const { mechanisms } = login
     if (login.isExchanging) {
       caller.close('its client has chosen a SASL mechanism twice')
       return { error: KAFKA_ERROR.illegalSaslState, mechanisms }
     }
-    const refusal = login.choose(mechanism, clientId, version === 0)
-    if (refusal !== undefined) caller.close(refusal.why)
-    return { error: refusal === undefined ? KAFKA_ERROR.none : KAFKA_ERROR.unsupportedSaslMechanism, mechanisms }
+    const outcome = login.select(mechanism, clientId)
+    connection.usesRawSasl = version === 0
+    if (outcome !== 'selected') caller.close(HANDSHAKE_ERRORS[outcome])
+    return { error: outcome === 'selected' ? KAFKA_ERROR.none : KAFKA_ERROR.unsupportedSaslMechanism, mechanisms }
   })
   const authenticate = serve(SASL_AUTHENTICATE, async ({ message }, { caller }) => {
-    const login = loginOf(caller)
+    const { login } = caller as SaslCaller
     const error = login.isExchanging ? KAFKA_ERROR.saslAuthenticationFailed : KAFKA_ERROR.illegalSaslState
     const outcome = await login.respond(message)
     if (outcome.kind === 'refused') {
       caller.close(outcome.why)
       // Clients give up for good when they are told that a login has failed. They try again when the connection just ends.
-      return outcome.mayPass === true ? undefined : { error, errorMessage: `the connection is closed: ${outcome.why}`, message: NOTHING }
+      return outcome.isRetriable === true
+        ? undefined
+        : { error, errorMessage: `the connection is closed: ${outcome.why}`, message: NOTHING }
     }
     // With a lifetime, clients log in again on the same connection before it is over (KIP-368).
     const leftMs = outcome.kind === 'accepted' ? login.expiresAtMs - clock.realtime() : Number.POSITIVE_INFINITY
@@ -50,8 +65,8 @@ export function saslServices(clock: Clock, loginOf: (caller: Caller) => Login): 
 }
 
 /** The frame that answers a message without a header, in pieces. Such a client is told of a refusal only by the end of its connection. */
-export async function respondRaw(login: Login, caller: Caller, message: Buffer): Promise<readonly Buffer[]> {
-  const outcome = await login.respond(message)
+export async function respondRaw(caller: SaslCaller, message: Buffer): Promise<readonly Buffer[]> {
+  const outcome = await caller.login.respond(message)
   if (outcome.kind === 'refused') {
     caller.close(outcome.why)
     return []

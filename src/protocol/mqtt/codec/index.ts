@@ -2,7 +2,6 @@
 // The MQTT codec: bytes to values and back. No session, no clock.
 
 export { LARGE_PAYLOAD_BYTES_MIN, LargePayloads, QueuedPayloads } from './large-payloads.ts'
-export { decodeMessageProperties, encodeMessageProperties } from './message-properties.ts'
 export {
   type AckType,
   type AuthPacket,

@@ -3,9 +3,9 @@
 
 import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
-import type { ExpirySeconds, SessionKey } from '#contract/record/session'
+import { type ExpirySeconds, type SessionKey, TENANT } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
-import { type BrokerContext, TENANT } from '../context.ts'
+import type { BrokerContext } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
@@ -30,7 +30,7 @@ const CLIENT_BYTES = 16 * 1024
 export function refuseConnect(context: BrokerContext, address: string, packet: ConnectPacket): number {
   const { config } = context
   if (!context.flapping.receive(address, packet.clientId, packet.userName)) return refuseFlapping(context, address, packet)
-  if (context.membership?.takesClients === false) return REASON.serverUnavailable
+  if (context.membership?.canOpenSessions === false) return REASON.serverUnavailable
   if (context.diskAlarm.full.refuses()) return REASON.serverUnavailable
   if (!context.heapRoom.take(CLIENT_BYTES)) return refuseForHeap(context, address, packet)
   if (Buffer.byteLength(packet.clientId) > config.clientIdBytesMax) return REASON.clientIdentifierNotValid

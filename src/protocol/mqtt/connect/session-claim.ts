@@ -3,9 +3,9 @@
 
 import type { Access } from '#broker'
 import type { ForeignSession, OpenedSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
-import type { SessionUser } from '#contract/record/session'
+import { type SessionUser, TENANT } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
-import { type BrokerContext, TENANT } from '../context.ts'
+import type { BrokerContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 
 /**
@@ -46,7 +46,7 @@ export async function openOwnSession(
     const opened: OpenedSession | ForeignSession = await context.meta.openOwnSession(
       request,
       claimOf(access, request, holder),
-      context.membership?.displace,
+      context.displace,
     )
     if (!('foreign' in opened)) return opened
     if (opened.foreign.userName === holder?.userName || !mayHave(context, access, opened.foreign)) return undefined

@@ -2,11 +2,12 @@
 // One client connection: what arrives is handed to the rule of its packet, and every way in which the connection can end is here.
 
 import { hostOf } from '#base/address'
+import type { ListenerAdmission } from '#base/config/listener'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
-import type { DisconnectCause, Pausable, TracedConnection } from '#broker'
+import type { ClientConnection, DisconnectCause, ListenerTraffic, Pausable, TracedConnection } from '#broker'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import {
   type AckType,
@@ -35,7 +36,6 @@ import { takeUnsubscribe } from '../subscribe/unsubscribe.ts'
 import { arrivalOf, tellConnected, tellDisconnected } from './client-description.ts'
 import { closeReasonOf } from './close-reason.ts'
 import { causeOf, tellTakenOver } from './disconnect-cause.ts'
-import type { Entrance } from './entrance.ts'
 import { IntakeLimits } from './intake-limits.ts'
 import { ListedClient } from './listed-client.ts'
 import { grantedKeepAlive, Liveness, type Living } from './liveness.ts'
@@ -52,13 +52,20 @@ const INBOUND_MAX = 8_192
 /** Bytes that are read ahead while a session is being opened: enough for all that a simple client has to say. */
 const AHEAD_BYTES_MAX = 64 * 1024
 
-export class Connection implements ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
+/** The state that all connections of one listener share. */
+interface MqttListener {
+  readonly name: string
+  readonly admission: ListenerAdmission
+  readonly traffic: ListenerTraffic
+}
+
+export class Connection implements ClientConnection, ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
   readonly #context: BrokerContext
   readonly #channel: Channel
   readonly #reader: PacketReader
   readonly #out: Outgoing
   readonly #intake: IntakeLimits
-  readonly #entrance: Entrance<Connection>
+  readonly #listener: MqttListener
   #session: SessionCore | undefined
   /** Once it is accepted. */
   #listed: ListedClient | undefined
@@ -81,15 +88,23 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   /** The client id for which it waits behind other connections of the client. */
   #waitsFor: string | undefined
 
-  constructor(context: BrokerContext, channel: Channel, entrance: Entrance<Connection>) {
+  constructor(context: BrokerContext, channel: Channel, listener: MqttListener) {
     this.#context = context
     this.#channel = channel
-    this.#entrance = entrance
+    this.#listener = listener
     this.#reader = new PacketReader(this, context.readerLimits, context.propertyCursor)
-    this.#out = new Outgoing(context, channel, entrance.traffic, this)
-    this.#intake = new IntakeLimits(context, channel, entrance.traffic, this)
+    this.#out = new Outgoing(context, channel, listener.traffic, this)
+    this.#intake = new IntakeLimits(context, channel, listener.traffic, this)
     this.#liveness = new Liveness(context.clock, context.deadlines, context.config.connectTimeout, this)
     if (context.traces.size > 0) context.traces.review(this.traced)
+  }
+
+  get clientId(): string | undefined {
+    return this.#session?.clientId ?? this.#clientId
+  }
+
+  get userName(): string | undefined {
+    return this.#session?.access.principal.userName
   }
 
   // ---- the channel
@@ -131,7 +146,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
   onClose(_error: Error | undefined): void {
     this.#closed = true
     this.#out.discard()
-    if (this.#ended) this.#entrance.gone(this, this.#channel)
+    if (this.#ended) this.#unregister()
     else this.onEnd()
   }
 
@@ -283,8 +298,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     this.#reader.pause()
   }
 
-  /** Users or rules have changed. */
-  review(): void {
+  reauthorize(): void {
     if (!this.#ended && this.#session !== undefined) reviewSession(this.#session)
   }
 
@@ -301,7 +315,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   /** As those see it who trace its packets. */
   get traced(): TracedConnection {
-    const known = () => ({ session: this.#session, clientId: this.#session?.clientId ?? this.#clientId })
+    const known = () => ({ session: this.#session, clientId: this.clientId })
     return tracedConnection(this.#channel.remote, this.#reader, this.#out, known)
   }
 
@@ -349,14 +363,22 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     this.disconnect(isPlatformError(error, ERROR_CODES.stopping) ? REASON.serverShuttingDown : REASON.unspecifiedError)
   }
 
-  /** The node stops: resolves when the session is saved. */
-  async shutDown(reasonCode: number = REASON.serverShuttingDown): Promise<void> {
+  evict(reason: 'operator' | 'failover'): void {
+    this.disconnect(reason === 'operator' ? REASON.administrativeAction : REASON.useAnotherServer)
+  }
+
+  async shutDown(hasOtherBrokers: boolean): Promise<void> {
     // A client that has left does not come back with what it has sent.
     if (this.#closed) await this.#opening
     this.#hold?.giveUp()
-    this.disconnect(reasonCode)
+    this.disconnect(hasOtherBrokers ? REASON.useAnotherServer : REASON.serverShuttingDown)
     await this.#opening
     await this.#session?.close(true)
+  }
+
+  /** A stopping node still waits until the session is saved. */
+  #unregister(): void {
+    this.#context.connections.remove(this, this.shutDown(false))
   }
 
   async #open(packet: ConnectPacket): Promise<void> {
@@ -392,7 +414,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   /** Who the client is; undefined when it is not let in, or has left. */
   async #admit(packet: ConnectPacket, clientId: string): Promise<Extract<Admission, { kind: 'admitted' }> | undefined> {
-    const authentication = new Authentication(this.#context, this, this.#channel, this.#entrance.admission)
+    const authentication = new Authentication(this.#context, this, this.#channel, this.#listener.admission)
     this.#authentication = authentication
     const admission = await authentication.admit(packet, clientId)
     const reasonCode = admission.kind === 'refused' ? admission.reasonCode : refuseKnown(this.#context, packet, admission.access)
@@ -409,10 +431,10 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     const granted = grantedKeepAlive(packet, config.keepAliveMax)
     this.#liveness.begin(granted)
     const expiresAtMs = session.access.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
-    if (Number.isFinite(expiresAtMs)) this.#expiry = new LoginExpiry(clock, this.#context.deadlines, expiresAtMs, () => this.review())
+    if (Number.isFinite(expiresAtMs)) this.#expiry = new LoginExpiry(clock, this.#context.deadlines, expiresAtMs, () => this.reauthorize())
     const arrived = {
       remote: this.#channel.remote,
-      listener: this.#entrance.listener,
+      listener: this.#listener.name,
       connectedMs: clock.realtime(),
       keepAliveSeconds: granted,
     }
@@ -479,7 +501,7 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
 
   #tellRefused(reasonCode: number | undefined, sentence: string | undefined): void {
     if (sentence === undefined) return
-    const client = { clientId: this.#session?.clientId ?? this.#clientId, address: hostOf(this.#channel.remote) }
+    const client = { clientId: this.clientId, address: hostOf(this.#channel.remote) }
     this.#context.refusals.refused(client, sentence, reasonCode === undefined ? {} : { code: `0x${reasonCode.toString(16)}` })
   }
 
@@ -498,6 +520,6 @@ export class Connection implements ChannelHandler, PacketHandler, Living, Pausab
     if (this.#closed) this.#out.discard()
     else this.#out.finish()
     void this.#session?.close(!this.#withoutWill)
-    if (this.#closed) this.#entrance.gone(this, this.#channel)
+    if (this.#closed) this.#unregister()
   }
 }

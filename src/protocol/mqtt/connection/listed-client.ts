@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A connected client as operators see it, and what they do to it.
-import { type ClientConnection, type ClientWindow, TrafficRate } from '#broker'
+import { type ClientWindow, type SessionClient, TrafficRate } from '#broker'
 import type { ClientTraffic, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
@@ -21,7 +21,7 @@ interface Way {
   readonly total: ClientTraffic
 }
 
-export class ListedClient implements ClientConnection {
+export class ListedClient implements SessionClient {
   readonly #session: SessionCore
   readonly #arrival: Arrival
   readonly #sent: Way

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What sessions and shared groups have still to get of the logs: those that are connected say so themselves, of the others meta knows how far they got.
+// What sessions have still to get of the logs: those that are connected say so themselves, of the others meta knows how far they got.
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
@@ -14,8 +14,7 @@ const PAGE = 100
 const SHARED = '$share/'
 
 /** A session that is being opened or closed meanwhile is one that is away: meta knows less of it than there is to know, never more. */
-export async function tellClaims({ sessions, shares, meta, config }: BrokerContext, sink: ClaimSink): Promise<void> {
-  await shares.tellClaims?.(sink)
+export async function tellClaims({ sessions, meta, config }: BrokerContext, sink: ClaimSink): Promise<void> {
   const connected = new Set<string>()
   for (const [clientId, session] of sessions.entries()) if (session.tellClaims(sink)) connected.add(clientId)
   let after: SessionKey | undefined

@@ -99,7 +99,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
 
   /** A save that waits for the metadata ends no connection: the controller decides when clients must leave (D-514). */
   commit(): Promise<void> {
-    return this.context.saver.saveThroughOutage(this, () => !this.#isClosed && this.context.membership?.takesClients === false)
+    return this.context.saver.saveThroughOutage(this, () => !this.#isClosed && this.context.membership?.canOpenSessions === false)
   }
 
   get clientId(): string {

@@ -1,15 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a change of users or rules means for those who are connected (Q22). Whoever loses something is disconnected: that stops delivery at once, and
 // tells the client. When it connects again, it takes up its session without what it may no longer have.
-import { LoopShare } from '#base/pace/loop-share'
-import type { Clock } from '#base/port/clock'
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
-
-/** A connection, as far as it is reviewed. */
-export interface Reviewed {
-  review(): void
-}
 
 /** Ends the connection of a session that is not what users and rules of now allow. */
 export function reviewSession(session: SessionCore): void {
@@ -49,14 +42,4 @@ export function tellDenied({ context, access }: SessionCore, filter: string): vo
     user: userName,
     filter,
   })
-}
-
-/** Reviews all, in turns: a change of the rules must not stand in the way of those who are not concerned. What the end of a connection sets going counts too. */
-export async function reviewAll(clock: Clock, connections: ReadonlySet<Reviewed>): Promise<void> {
-  const share = new LoopShare(clock)
-  for (const connection of [...connections]) {
-    const turn = share.enter()
-    if (turn !== undefined) await turn
-    connection.review()
-  }
 }

@@ -95,7 +95,7 @@ class Stage {
     endOfJob: () => assert.fail('nothing waits for the end of a turn'),
   }
 
-  set(...settings: readonly Partial<ListenerSettings>[]): ListenerSet {
+  set(...settings: readonly Partial<ListenerSettings>[]): ListenerSet<ListenerSettings> {
     const all = settings.map((each): ListenerSettings => ({ ...PLAIN, ...each }))
     return new ListenerSet(this, all, 32 * 1024 * 1024, () => false)
   }
@@ -283,7 +283,7 @@ describe('acceptor', () => {
     assert.deepEqual([taken.length, refused], [2, 1])
     arrive(1)
     arrive(1)
-    assert.deepEqual([taken.length, refused, acceptor.connections], [3, 2, 3])
+    assert.deepEqual([taken.length, refused], [3, 2])
     assert.deepEqual(reasons, ['tryLater', 'tryLater'])
     acceptor.released(channel, taken[0] as ListenerSettings)
     arrive(0)

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TrafficRate } from '../../../../src/broker/metric/traffic-rate.ts'
-import { type ClientConnection, ConnectedClients } from '../../../../src/broker/network/connected-clients.ts'
+import { ConnectedClients, type SessionClient } from '../../../../src/broker/network/connected-clients.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const SECOND = 1000
 
 /** A client that sends steadily. */
-class SteadyClient implements ClientConnection {
+class SteadyClient implements SessionClient {
   readonly clientId: string
   readonly #clock: HandClock
   readonly #rate: TrafficRate

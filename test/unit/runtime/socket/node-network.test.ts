@@ -19,7 +19,7 @@ const optionsOf = new Map<Transport, () => ListenOptions>([
 if (withoutOpenssl === false) {
   const pair = pemPair(authority().issue('server'))
   const secured = { ...ANYWHERE, tls: { pair, others: [], ca: undefined }, verifyClient: 'none' } as const
-  optionsOf.set('tls', () => ({ ...secured, transport: 'tls' }))
+  optionsOf.set('tls', () => ({ ...secured, transport: 'tls', alpn: [] }))
   optionsOf.set('wss', () => ({ ...secured, transport: 'wss', webSocket: WEB_SOCKET }))
 }
 

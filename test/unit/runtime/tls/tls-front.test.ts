@@ -22,7 +22,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
 
   const options = (verifyClient: VerifyClient = 'none'): ListenOptions => {
     const pair = pemPair(own.issue('server'))
-    return { transport: 'tls', host: '127.0.0.1', port: 0, tls: { pair, others: [], ca: pem(own.cert) }, verifyClient }
+    return { transport: 'tls', alpn: ['mqtt'], host: '127.0.0.1', port: 0, tls: { pair, others: [], ca: pem(own.cert) }, verifyClient }
   }
 
   /** Connects and completes the handshake; rejects when that fails. */
@@ -206,7 +206,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     const errors: unknown[] = []
     const logger: Logger = { log: (_level, _message, fields) => void errors.push(fields?.['error']), scope: () => logger }
     const tls = { pair: pemPair(own.issue('server')), others: [], ca: undefined }
-    const front = new TlsFront({ tls, verifyClient: 'none', protocol: 'mqtt' }, logger)
+    const front = new TlsFront({ tls, verifyClient: 'none', alpn: ['mqtt'] }, logger)
     const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1')
     await once(server, 'listening')
     const client = connectPlain((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined)

@@ -6,7 +6,7 @@ import { loadConfig } from '#base/config/load'
 import { LoopShare } from '#base/pace/loop-share'
 import type { Metrics } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
-import { DeadlineWheel, RefusalLog, Security, type SecuritySettings, securitySettings } from '#broker'
+import { DeadlineWheel, MemoryPool, RefusalLog, Security, type SecuritySettings, securitySettings } from '#broker'
 import { CryptoRandom, NodeHashing, NodeSources } from '#runtime'
 import { createSecurityMetrics } from '../../../../../src/broker/metric/security-metrics.ts'
 import { type Api, api } from '../../../../../src/protocol/kafka/codec/api.ts'
@@ -16,7 +16,6 @@ import { createConnectionMetrics } from '../../../../../src/protocol/kafka/conne
 import { Dispatcher } from '../../../../../src/protocol/kafka/connection/dispatcher.ts'
 import { FrameMemory } from '../../../../../src/protocol/kafka/connection/frame-memory.ts'
 import { Frames } from '../../../../../src/protocol/kafka/connection/frames.ts'
-import { MemoryRoom } from '../../../../../src/protocol/kafka/connection/memory-room.ts'
 import { describeAcls } from '../../../../../src/protocol/kafka/security/describe-acls.ts'
 import { serve } from '../../../../../src/protocol/kafka/service.ts'
 import { readResponse, requestFrame } from '../../../../cluster/kafka/wire-client.ts'
@@ -74,12 +73,12 @@ export class ConnectionRig {
       dispatcher: new Dispatcher({ clock, metrics: NO_METRICS }, services),
       deadlines: new DeadlineWheel(clock),
       share: new LoopShare(clock),
-      requestRoom: new MemoryRoom(clock, 3 * MIB),
-      responseRoom: new MemoryRoom(clock, 3 * MIB),
+      requestPool: new MemoryPool(clock, 3 * MIB),
+      responsePool: new MemoryPool(clock, 3 * MIB),
       frameMemory: new FrameMemory(),
       requestBytesMax: 2.5 * MIB,
       metrics: createConnectionMetrics(NO_METRICS, { connections: new Map(), requestBytes: () => 0, responseBytes: () => 0 }),
-      takesSecretsWithoutTls: () => false,
+      allowsPlaintextSecrets: () => false,
       crash: (reason) => assert.fail(reason),
     }
   }

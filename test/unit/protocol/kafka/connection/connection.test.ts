@@ -68,7 +68,7 @@ describe('the end of a connection', () => {
       }
       await rig.settle()
       assert.ok(client.isReleased)
-      assert.equal(rig.ground.requestRoom.bytes, 0)
+      assert.equal(rig.ground.requestPool.bytes, 0)
     })
   }
 
@@ -77,7 +77,7 @@ describe('the end of a connection', () => {
     const [producer, consumer, idle] = [rig.connect(), rig.connect(), rig.connect()]
     producer.send(store(producer), producer.frame(WORK, {}))
     consumer.send(consumer.frame(READ, { count: 0 }))
-    for (const { connection } of [producer, consumer, idle]) connection.shutDown()
+    for (const { connection } of [producer, consumer, idle]) void connection.shutDown()
     await rig.settle()
     assert.deepEqual([producer.isClosed, consumer.isClosed, idle.isClosed], [false, true, true])
     rig.stores[0]?.()
@@ -153,7 +153,7 @@ describe('memory', () => {
     assert.deepEqual([slow.isClosed, deaf.isClosed, reader.responses.length], [false, true, 1])
     slow.destroy()
     await rig.settle()
-    assert.equal(rig.ground.responseRoom.bytes, 0)
+    assert.equal(rig.ground.responsePool.bytes, 0)
   })
 
   test('large requests that do not fit together are taken one after the other', async () => {
@@ -166,7 +166,7 @@ describe('memory', () => {
       rig.stores[at]?.()
     }
     await rig.settle()
-    assert.deepEqual([clients.map(({ responses }) => responses.length), rig.ground.requestRoom.bytes], [[1, 1, 1], 0])
+    assert.deepEqual([clients.map(({ responses }) => responses.length), rig.ground.requestPool.bytes], [[1, 1, 1], 0])
   })
 
   test('a client that stops in a large request keeps its room only until somebody else needs it', async () => {

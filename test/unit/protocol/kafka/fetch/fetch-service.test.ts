@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
 import { Slicer } from '#base/pace/slicer'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { encodeMessageProperties } from '#contract/record/message-properties'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { NO_UUID } from '../../../../../src/protocol/kafka/codec/field.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -20,7 +21,7 @@ import { ViewScanner } from '../../../../../src/protocol/kafka/fetch/view-scanne
 import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'
-import { FakeCaller, FakeLogs, PROPERTIES, settled, storedBatch } from '../record/fake-logs.ts'
+import { FakeCaller, FakeLogs, settled, storedBatch } from '../record/fake-logs.ts'
 import { batchesIn, messagesIn, sentBatch } from '../record/sent-batch.ts'
 
 const WAIT_MS = 500
@@ -43,7 +44,7 @@ function rig(filter?: string) {
       topics,
       new ViewScanner(clock, logs),
     ),
-    reader: new PartitionReader(clock, logs, new ViewBatches(PROPERTIES)),
+    reader: new PartitionReader(clock, logs, new ViewBatches()),
     share: new LoopShare(clock),
     losses: new LossNotice(clock, brokers, waiters),
     lookup: new PartitionLookup(topics, node, new Slicer(clock)),
@@ -75,7 +76,7 @@ function rig(filter?: string) {
     const all = attributes | ATTRIBUTE.headers | (expiryMs === 0 ? 0 : ATTRIBUTE.expiry)
     const bytes = Buffer.from(payload)
     for (let left = count; left > 0; left--)
-      builder.append(builder.topic('sensors/1'), all, 0, expiryMs, -1, PROPERTIES.encode(properties), bytes, 0, bytes.length)
+      builder.append(builder.topic('sensors/1'), all, 0, expiryMs, -1, encodeMessageProperties(properties), bytes, 0, bytes.length)
     logs.add(0, builder.build(), 77)
   }
   const waiting = (): number => metrics.value('robustmq_kafka_fetches_waiting')

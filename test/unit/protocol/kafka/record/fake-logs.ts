@@ -4,13 +4,11 @@ import { setImmediate } from 'node:timers/promises'
 import type { LogDescription, LogId, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { decodeMessageProperties, encodeMessageProperties } from '#protocol'
 import { BATCH_AT } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import type { Call, Caller, Rights } from '../../../../../src/protocol/kafka/service.ts'
 import type { KafkaTopic, ProduceRules } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import type { HandClock } from '../../../hand-clock.ts'
 
-export const PROPERTIES = { encode: encodeMessageProperties, decode: decodeMessageProperties }
 export const RULES: ProduceRules = { batchBytesMax: 1 << 20, isCompacted: false, hasAppendTime: false }
 
 export function storedBatch(topic: string, batch: Buffer, position: number): RecordBatch {

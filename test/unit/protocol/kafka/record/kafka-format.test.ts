@@ -5,13 +5,14 @@ import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { runSync } from '#base/pace/slicer'
 import type { Logger } from '#base/port/logger'
+import { decodeMessageProperties } from '#contract/record/message-properties'
 import { RecordCursor } from '#contract/record/record-batch'
-import { decodeMessageProperties, KafkaFormat } from '#protocol'
 import { NodeCompression } from '#runtime'
 import { CODEC } from '../../../../../src/protocol/kafka/record/compression/decompress.ts'
+import { KafkaFormat } from '../../../../../src/protocol/kafka/record/kafka-format.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'
-import { PROPERTIES, storedBatch } from './fake-logs.ts'
+import { storedBatch } from './fake-logs.ts'
 import { changed, compressed, type SentMessage, sentBatch } from './sent-batch.ts'
 
 function unpacked(batch: Buffer) {
@@ -20,7 +21,7 @@ function unpacked(batch: Buffer) {
   const logger: Logger = { log: (_level, message) => void warnings.push(message), scope: () => logger }
   const describe = () =>
     ({ id: 7, storage: 'segment', model: 'independent', partition: { topic: 'orders', topicId: '', index: 3 } }) as const
-  const format = new KafkaFormat({ clock: new HandClock(), compression: new NodeCompression(), logger, metrics }, { describe }, PROPERTIES)
+  const format = new KafkaFormat({ clock: new HandClock(), compression: new NodeCompression(), logger, metrics }, { describe })
   const [plain] = runSync(format.unpack(7, storedBatch('orders', batch, 100), 100)).batches
   const messages = []
   const cursor = new RecordCursor()

@@ -1,75 +1,78 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who the client of one connection is: by SASL, by its certificate, or nobody. One port serves all three; the first request after ApiVersions decides (D-852).
+// The authentication state of one connection, for protocols that use SASL. A client authenticates with PLAIN, SCRAM or OAUTHBEARER, with
+// its certificate, or not at all; one port serves all of these (D-852). The protocol only frames the messages.
 import { isLoopback } from '#base/address'
 import { ADMISSION_OF_NODE } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import { userNameOf } from '#base/text/saslprep'
-import type { Access, Account, Exchange, LoginStep, LoginVerdict, Security, Standing } from '#broker'
-import type { Caller, Rights } from '../service.ts'
-import { NO_RIGHTS, RuleRights } from './rule-rights.ts'
+import type { Access } from '../access.ts'
+import type { Exchange } from '../authenticator.ts'
+import type { LoginStep, LoginVerdict, Security, Standing } from '../security.ts'
+import type { Account } from '../user-table.ts'
 import { readBearer, readPlain, type Secret } from './sasl-message.ts'
 
-/** What logins have in common. */
-export interface LoginGround {
+export interface SaslDeps {
   readonly security: Security
-  /** In force now: kafka.plain_without_tls. */
-  readonly takesSecretsWithoutTls: () => boolean
+  /** Whether remote clients may currently send passwords and tokens without TLS. */
+  readonly allowsPlaintextSecrets: () => boolean
 }
 
-export type Peer = Pick<Caller, 'address' | 'isTls' | 'refused'> & { readonly certificate: ClientCertificate | undefined }
+/** The connection that is being authenticated. */
+export interface SaslPeer {
+  /** The remote IP address. */
+  readonly address: string
+  readonly isTls: boolean
+  readonly certificate: ClientCertificate | undefined
+  /** Called when the client is admitted or reauthenticates, and with undefined when its access is revoked. */
+  onAccessChanged(access: Access | undefined): void
+}
 
-/** `why` completes 'a Kafka connection was closed: …', and may be told to the client: it does not say whether the user exists. */
 export interface LoginRefusal {
   readonly kind: 'refused'
+  /** Completes 'a connection was closed: …'. Safe to send to the client, because it does not reveal whether the user exists. */
   readonly why: string
-  /** The fault is the server's, and another attempt may succeed. */
-  readonly mayPass?: boolean
+  /** The failure is on the server's side, so another attempt may succeed. */
+  readonly isRetriable?: boolean
 }
 
 export type SaslOutcome = { readonly kind: 'challenge' | 'accepted'; readonly data: Buffer } | LoginRefusal
 
-/** The mechanism that a client has chosen, until the exchange has an end. */
+/** The mechanism that the client has selected, until the exchange ends. */
 interface Choice {
   readonly mechanism: string
-  /** Of SCRAM. */
+  /** Only SCRAM has several steps. */
   readonly exchange: Exchange | undefined
-  readonly isRaw: boolean
   readonly clientId: string
 }
 
 const SCRAM = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 const NOTHING = Buffer.alloc(0)
 
-export class Login {
-  readonly #ground: LoginGround
-  readonly #peer: Peer
+export class SaslLogin {
+  readonly #deps: SaslDeps
+  readonly #peer: SaslPeer
   #choice: Choice | undefined
   #access: Access | undefined
-  #rights: Rights = NO_RIGHTS
   #claimedName: string | undefined
 
-  constructor(ground: LoginGround, peer: Peer) {
-    this.#ground = ground
+  constructor(deps: SaslDeps, peer: SaslPeer) {
+    this.#deps = deps
     this.#peer = peer
-  }
-
-  get rights(): Rights {
-    return this.#rights
   }
 
   get account(): Account | undefined {
     return this.#access?.account
   }
 
-  /** For the log: who the client is, or has said it is. */
+  /** The authenticated or claimed user name, for log lines. */
   get name(): string | undefined {
     return this.account?.userName ?? this.#claimedName
   }
 
-  /** Whether the client is let in, or would be with its next request. */
-  get isWelcome(): boolean {
+  /** Whether the client is admitted, or would be with its next request. */
+  get isAdmissible(): boolean {
     if (this.#access !== undefined) return true
-    return this.#choice === undefined && (this.#ground.security.allowsAnonymous(ADMISSION_OF_NODE) || this.#certified !== undefined)
+    return this.#choice === undefined && (this.#deps.security.allowsAnonymous(ADMISSION_OF_NODE) || this.#certified !== undefined)
   }
 
   /** Whether a mechanism is chosen and its exchange not over. */
@@ -77,43 +80,37 @@ export class Login {
     return this.#choice !== undefined
   }
 
-  /** Whether the next frame is a message of the mechanism, without the header of a request. */
-  get expectsRaw(): boolean {
-    return this.#choice?.isRaw === true
-  }
-
-  /** When the client has to prove itself again, in ms since 1970; Infinity for never. */
+  /** When the client must reauthenticate, in ms since 1970; Infinity for never. */
   get expiresAtMs(): number {
     return this.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
   }
 
   get mechanisms(): readonly string[] {
-    const { security } = this.#ground
+    const { security } = this.#deps
     const scram = SCRAM.filter((mechanism) => security.begin(mechanism, ADMISSION_OF_NODE) !== undefined)
     if (!this.#isPrivate) return scram
     return ['PLAIN', ...scram, ...(security.takesTokens(ADMISSION_OF_NODE) ? ['OAUTHBEARER'] : [])]
   }
 
-  /** Before each request that is no part of logging in. Undefined when it may be served. */
+  /** Called before each request that needs authentication. Returns undefined if the request may proceed. */
   admit(clientId: string): LoginRefusal | undefined {
     if (this.#choice !== undefined) return refused('its client has sent another request in the middle of SASL')
     if (this.#access !== undefined) return undefined
-    if (!this.isWelcome)
+    if (!this.isAdmissible)
       return refused('its client has not logged in by SASL, and others than users may not connect (security.allow_anonymous)')
-    return this.#enter(this.#certified, clientId)
+    return this.#grant(this.#certified, clientId)
   }
 
-  /** A client that has logged in may choose again, to prove itself before its token expires. `isRaw`: see `expectsRaw`. */
-  choose(mechanism: string, clientId: string, isRaw: boolean): LoginRefusal | undefined {
+  /** Starts an exchange. An authenticated client may start another one, to reauthenticate before its token expires. */
+  select(mechanism: string, clientId: string): 'selected' | 'needsTls' | 'unsupported' {
     if (this.mechanisms.includes(mechanism)) {
-      this.#choice = { mechanism, exchange: this.#ground.security.begin(mechanism, ADMISSION_OF_NODE), isRaw, clientId }
-      return undefined
+      this.#choice = { mechanism, exchange: this.#deps.security.begin(mechanism, ADMISSION_OF_NODE), clientId }
+      return 'selected'
     }
-    const isExposed = !this.#isPrivate && (mechanism === 'PLAIN' || mechanism === 'OAUTHBEARER')
-    return refused(isExposed ? EXPOSED : 'the SASL mechanism of its client is not offered')
+    return !this.#isPrivate && (mechanism === 'PLAIN' || mechanism === 'OAUTHBEARER') ? 'needsTls' : 'unsupported'
   }
 
-  /** Takes the next message of the chosen mechanism. One at a time. */
+  /** Handles the client's next SASL message. Calls must not overlap. */
   async respond(message: Buffer): Promise<SaslOutcome> {
     const choice = this.#choice
     if (choice === undefined) return refused('its client has chosen no SASL mechanism')
@@ -126,63 +123,61 @@ export class Login {
     return outcome
   }
 
-  /** After a change of users or bans, or when the token has expired. Undefined when the client may stay. */
-  review(): LoginRefusal | undefined {
-    const standing = this.#access === undefined ? 'good' : this.#ground.security.review(this.#access)
+  /** Called after users or bans have changed, or the token has expired. Returns undefined if the client may stay. */
+  reauthorize(): LoginRefusal | undefined {
+    const standing = this.#access === undefined ? 'good' : this.#deps.security.review(this.#access)
     if (standing === 'good') return undefined
-    this.#ground.security.metrics.denied.session.add(1)
-    this.#rights = NO_RIGHTS
-    return refused(LOST_STANDING[standing])
+    this.#deps.security.metrics.denied.session.add(1)
+    this.#peer.onAccessChanged(undefined)
+    return refused(REVOCATIONS[standing])
   }
 
   get #certified(): Account | undefined {
-    return this.#ground.security.accountOf(this.#peer.certificate, ADMISSION_OF_NODE)
+    return this.#deps.security.accountOf(this.#peer.certificate, ADMISSION_OF_NODE)
   }
 
-  /** Whether a secret may be sent as it is. */
+  /** Whether the client may send a password or token. */
   get #isPrivate(): boolean {
-    return this.#peer.isTls || isLoopback(this.#peer.address) || this.#ground.takesSecretsWithoutTls()
+    return this.#peer.isTls || isLoopback(this.#peer.address) || this.#deps.allowsPlaintextSecrets()
   }
 
   async #check(secret: Secret | undefined, clientId: string): Promise<SaslOutcome> {
     if (secret === undefined) return refusalOf({ kind: 'invalid', why: '' })
-    const { security } = this.#ground
+    const { security } = this.#deps
     const { userName, password, onBehalfOf } = secret
     this.#claimedName = userName === '' ? undefined : userName
-    // As in MQTT, a name that nobody can vouch for is no identity, and no mistake either.
-    const isNameless = !security.hasUsers(ADMISSION_OF_NODE) && security.allowsAnonymous(ADMISSION_OF_NODE)
-    if (isNameless) return this.#enter(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
+    // Without any users a name cannot be verified, so the client is treated as anonymous.
+    const isAnonymous = !security.hasUsers(ADMISSION_OF_NODE) && security.allowsAnonymous(ADMISSION_OF_NODE)
+    if (isAnonymous) return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
     const verdict = await security.login({ userName, password, clientId, address: this.#peer.address }, ADMISSION_OF_NODE)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
     if (onBehalfOf !== '' && userNameOf(onBehalfOf) !== verdict.account.userName) return refused('its client wants to act for another user')
-    return this.#enter(verdict.account, clientId) ?? { kind: 'accepted', data: NOTHING }
+    return this.#grant(verdict.account, clientId) ?? { kind: 'accepted', data: NOTHING }
   }
 
   async #step(exchange: Exchange, message: Buffer, clientId: string): Promise<SaslOutcome> {
-    const step = await this.#ground.security.step(exchange, message, this.#peer.address)
+    const step = await this.#deps.security.step(exchange, message, this.#peer.address)
     this.#claimedName = exchange.userName
     if (step.kind === 'challenge') return { kind: 'challenge', data: step.data ?? NOTHING }
     if (step.kind !== 'accepted') return refusalOf(step)
-    return this.#enter(step.account, clientId) ?? { kind: 'accepted', data: step.data }
+    return this.#grant(step.account, clientId) ?? { kind: 'accepted', data: step.data }
   }
 
-  #enter(account: Account | undefined, clientId: string): LoginRefusal | undefined {
-    const { security } = this.#ground
+  #grant(account: Account | undefined, clientId: string): LoginRefusal | undefined {
+    const { security } = this.#deps
     const userName = account?.userName
     if (this.#access !== undefined && userName !== this.account?.userName) return refused('its client has logged in again as another user')
     const access = security.accessOf({ clientId, isIdLabel: true, userName, address: this.#peer.address }, account)
-    if (security.banOf(access.principal) !== undefined) return refused(LOST_STANDING.banned)
+    if (security.banOf(access.principal) !== undefined) return refused(REVOCATIONS.banned)
     this.#access = access
-    this.#rights = new RuleRights(security, access, this.#peer)
+    this.#peer.onAccessChanged(access)
     return undefined
   }
 }
 
 const refused = (why: string): LoginRefusal => ({ kind: 'refused', why })
 
-const EXPOSED = 'its client would send a password or token without TLS; use kafka.tls_port or SCRAM, or set kafka.plain_without_tls'
-
-const LOST_STANDING: Readonly<Record<Exclude<Standing, 'good'>, string>> = Object.freeze({
+const REVOCATIONS: Readonly<Record<Exclude<Standing, 'good'>, string>> = Object.freeze({
   removed: 'its user may not connect any more',
   changed: 'the password of its user was changed, or the source that knows it',
   expired: 'the token of its client has expired',
@@ -200,8 +195,8 @@ function refusalOf(verdict: Exclude<LoginVerdict | LoginStep, { kind: 'accepted'
     case 'throttled':
       return refused('its client has to wait after wrong passwords')
     case 'busy':
-      return { ...refused('too many passwords wait to be checked'), mayPass: true }
+      return { ...refused('too many passwords wait to be checked'), isRetriable: true }
     case 'failed':
-      return { ...refused('the password of its client could not be checked'), mayPass: true }
+      return { ...refused('the password of its client could not be checked'), isRetriable: true }
   }
 }

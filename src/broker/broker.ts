@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// The protocol-neutral broker. It constructs the services that all protocols share, and owns cluster membership, security, the listeners
+// and the order of startup and shutdown. It never reads a packet: protocols plug in through `ProtocolFactory`.
+import { must } from '#base/assert'
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
+import { inTurns } from '#base/pace/turns'
+import type { ClaimSink } from '#contract/client/claims'
+import type { LogId } from '#contract/client/engine-client'
+import type { ApiRoute } from '#contract/http/route'
+import type { BrokerIdentity } from '#contract/record/session'
+import {
+  DeferredReads,
+  Delivery,
+  handoverService,
+  LateSequences,
+  type OutgoingMessage,
+  type PublishOwner,
+  SEQUENCE_SERVICE,
+  SequenceHandover,
+  type TopicPolicy,
+} from '#messaging'
+import { type BrokerDeps, composeShared, type SessionCounts, type SharedParts } from './compose.ts'
+import { Membership } from './membership.ts'
+import type { Protocol, ProtocolFactory } from './protocol.ts'
+import { ProtocolListeners } from './protocol-listeners.ts'
+import { BanList } from './security/ban-list.ts'
+import { ManagedSecurity } from './security/managed-security.ts'
+import { securitySettings } from './security/security.ts'
+import { brokerRoutes } from './service/admin-routes.ts'
+import type { Operation } from './service/operation.ts'
+
+export class Broker implements Component {
+  readonly name = 'broker'
+  readonly shared: SharedParts
+  readonly protocols: readonly Protocol[]
+  /** In start order: the broker itself, then the components and listeners of each protocol. */
+  readonly components: readonly Component[]
+  /** The admin routes of the broker and of all protocols. */
+  readonly routes: readonly ApiRoute[]
+  readonly #deps: BrokerDeps
+  readonly #operation: Operation
+  /** Undefined on a single node. */
+  readonly #lateSequences: LateSequences | undefined
+  #config: Config
+  /** The incarnation of a single node. In a cluster, `Membership` tracks the incarnation. */
+  #identity: BrokerIdentity | undefined
+
+  constructor(deps: BrokerDeps, config: Config, factories: readonly ProtocolFactory[]) {
+    const { ports, meta, engine, cluster } = deps
+    const logger = ports.logger.scope('broker')
+    this.#deps = deps
+    this.#config = config
+    if (cluster !== undefined) {
+      const sequences = new LateSequences(engine, new SequenceHandover(cluster), ports.clock, logger)
+      cluster.server.register(
+        SEQUENCE_SERVICE,
+        handoverService((releases) => sequences.takeOver(releases)),
+      )
+      this.#lateSequences = sequences
+    }
+    const membership = cluster && new Membership(cluster.standing, () => this.#failOverClients(), logger, ports.crash)
+    const { shared, operation } = composeShared(deps, () => this.#config, {
+      logger,
+      membership,
+      identity: () => membership?.incarnation ?? must(this.#identity, 'the broker accepts connections after it has registered'),
+      producerSequences: this.#lateSequences ?? engine,
+      managedSecurity: new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity()),
+      sessionCounts: { connected: () => this.#countSessions('connected'), offline: () => this.#countSessions('offline') },
+    })
+    this.shared = shared
+    this.#operation = operation
+    engine.attach(new Delivery(shared.table, shared.fanOut, ports.clock, new DeferredReads(ports, engine)))
+
+    const services = { ...deps, shared, config: () => this.#config }
+    this.protocols = factories.map((create) => create(services))
+    const componentsOf = (protocol: Protocol): readonly Component[] => {
+      const { components, frontend } = protocol
+      return frontend === undefined ? components : [...components, new ProtocolListeners(services, protocol, frontend)]
+    }
+    this.components = [this, ...this.protocols.flatMap(componentsOf)]
+    const names = this.protocols.map(({ name }) => name)
+    this.routes = [...brokerRoutes(services, names), ...this.protocols.flatMap(({ routes }) => routes)]
+  }
+
+  async start(): Promise<void> {
+    const { meta, schemas, membership, managedSecurity, delayed, shares, clock, identity } = this.shared
+    await schemas.start()
+    if (membership === undefined) this.#identity = await meta.registerNode(this.#config.nodeId, clock.realtime())
+    else membership.start()
+    // Delayed messages that are already due are authorized against these users and rules.
+    await managedSecurity.start()
+    await managedSecurity.inForce()
+    await delayed.start((after, count) => meta.sessions(after, count))
+    await shares.start(identity())
+    await this.#operation.start()
+  }
+
+  async reload(config: Config): Promise<void> {
+    this.#config = config
+    this.shared.delayed.setLimits(config.mqtt)
+    this.#operation.reload(config)
+    await this.shared.managedSecurity.inForce()
+  }
+
+  async stop(): Promise<void> {
+    const { managedSecurity, deadlines, delayed, shares, security } = this.shared
+    this.#operation.stop()
+    managedSecurity.stop()
+    deadlines.stop()
+    await delayed.stop()
+    await shares.stop()
+    await this.#operation.telemetry?.exporter.close()
+    await this.#lateSequences?.stop()
+    security.close()
+  }
+
+  /** Names the topics whose messages cannot be validated. */
+  warnings(): readonly string[] {
+    return this.shared.guards.warnings()
+  }
+
+  /** Applies topic settings to everything that is published from now on. */
+  setTopics(topics: readonly TopicRow[]): void {
+    this.shared.guards.setTopics(topics)
+    this.shared.router.setTopics(topics)
+    for (const protocol of this.protocols) protocol.setTopics?.(topics)
+  }
+
+  /** Returns an error message if the topic settings refer to an unknown schema. */
+  validateTopic({ schema }: TopicPolicy): string | undefined {
+    return schema === undefined || this.shared.schemas.subjects.has(schema) ? undefined : `there is no schema '${schema}'`
+  }
+
+  /** Publishes a message that has no client connection, and returns its log. `owner` receives the outcome under `tag`. */
+  publish(message: OutgoingMessage, owner: PublishOwner, tag: number): LogId {
+    const { publisher, router } = this.shared
+    return publisher.publishMessage(router.shard(message.topic), message, owner, tag)
+  }
+
+  /** Reports the records that shared subscriptions and the consumers of each protocol still need. */
+  async reportRetentionHolds(sink: ClaimSink): Promise<void> {
+    await this.shared.shares.tellClaims?.(sink)
+    for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
+  }
+
+  /** Applies the users, ACL rules and bans of the configuration file together with those stored in the cluster. */
+  async #applySecurity(): Promise<void> {
+    const { security, managedSecurity, connections } = this.shared
+    const bans = [...managedSecurity.bans.entries.values()]
+    security.setBans(new BanList(bans))
+    const hasChanged = await security.reload(managedSecurity.mergeInto(securitySettings(this.#config)))
+    if (hasChanged || bans.length > 0) await connections.reauthorizeAll()
+  }
+
+  /** Clients without a session do not depend on this incarnation, so they stay unless the node is isolated from the quorum. */
+  async #failOverClients(): Promise<void> {
+    const { ports, cluster, engine } = this.#deps
+    const affected = this.protocols.filter(({ sessions }) => sessions !== undefined || cluster?.standing.isIsolated === true)
+    const connections = affected.flatMap(({ name }) => this.shared.connections.list(name))
+    await inTurns(ports.clock, connections, (connection) => connection.evict('failover'))
+    engine.abandonAppends()
+  }
+
+  #countSessions(state: keyof SessionCounts): number {
+    return this.protocols.reduce((sum, { sessions }) => sum + (sessions?.[state]() ?? 0), 0)
+  }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// The open client connections of this process, of all protocols, in the order in which they were accepted.
+import { must } from '#base/assert'
+import type { ListenerSettings } from '#base/config/listener'
+import { LoopShare } from '#base/pace/loop-share'
+import type { Clock } from '#base/port/clock'
+import type { Channel } from '#base/port/network'
+
+/** What the broker needs from a connection of any protocol. Every method may also be called after the connection has closed. */
+export interface ClientConnection {
+  /** Undefined until the client has sent one. Not unique in every protocol. */
+  readonly clientId: string | undefined
+  /** Undefined before authentication and for an anonymous client. */
+  readonly userName: string | undefined
+  /** Users, ACL rules or bans have changed: disconnects a client that has lost its access. */
+  reauthorize(): void
+  /** Disconnects now, at an operator's request or because the client should fail over to another broker. */
+  evict(reason: 'operator' | 'failover'): void
+  /** Disconnects gracefully because the node is stopping. Resolves once work in flight has ended and the client's state is saved. */
+  shutDown(hasOtherBrokers: boolean): Promise<void>
+}
+
+/** The listeners of one protocol. */
+export interface ConnectionSource {
+  readonly protocol: string
+  /** Stops counting the channel against the connection limits. */
+  release(channel: Channel, listener: ListenerSettings): void
+}
+
+export interface Registration {
+  /** Counts up from the start of the process. */
+  readonly number: number
+  readonly source: ConnectionSource
+  readonly listener: ListenerSettings
+  readonly channel: Channel
+  /** Wall-clock time. */
+  readonly acceptedAtMs: number
+}
+
+export class ConnectionRegistry {
+  readonly #clock: Clock
+  readonly #open = new Map<ClientConnection, Registration>()
+  readonly #counts = new Map<string | ListenerSettings, number>()
+  readonly #cleanups = new Set<Promise<void>>()
+  #acceptedCount = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get open(): ReadonlyMap<ClientConnection, Registration> {
+    return this.#open
+  }
+
+  /** The number of open connections of a protocol or of one listener. */
+  count(scope: string | ListenerSettings): number {
+    return this.#counts.get(scope) ?? 0
+  }
+
+  /** A snapshot, which stays valid while connections open and close. */
+  list(protocol: string): readonly ClientConnection[] {
+    const found: ClientConnection[] = []
+    for (const [connection, { source }] of this.#open) if (source.protocol === protocol) found.push(connection)
+    return found
+  }
+
+  add(connection: ClientConnection, source: ConnectionSource, listener: ListenerSettings, channel: Channel): void {
+    const registration = { number: ++this.#acceptedCount, source, listener, channel, acceptedAtMs: this.#clock.realtime() }
+    this.#open.set(connection, registration)
+    this.#adjustCounts(registration, 1)
+  }
+
+  /** Called once by the protocol, after the channel has closed. `cleanup` is remaining work that a shutdown must wait for. */
+  remove(connection: ClientConnection, cleanup?: Promise<void>): void {
+    const registration = must(this.#open.get(connection), 'a connection is removed once')
+    this.#open.delete(connection)
+    this.#adjustCounts(registration, -1)
+    registration.source.release(registration.channel, registration.listener)
+    if (cleanup === undefined) return
+    this.#cleanups.add(cleanup)
+    void cleanup.then(() => this.#cleanups.delete(cleanup))
+  }
+
+  /** Resolves when the connections removed so far have finished their cleanup. */
+  async cleanedUp(): Promise<void> {
+    await Promise.all(this.#cleanups)
+  }
+
+  /** Runs over several event-loop turns, so that mass disconnects and the work that they trigger do not delay unaffected clients. */
+  async reauthorizeAll(): Promise<void> {
+    const share = new LoopShare(this.#clock)
+    for (const connection of [...this.#open.keys()]) {
+      const turn = share.enter()
+      if (turn !== undefined) await turn
+      connection.reauthorize()
+    }
+  }
+
+  #adjustCounts({ source, listener }: Registration, change: number): void {
+    for (const scope of [source.protocol, listener]) this.#counts.set(scope, this.count(scope) + change)
+  }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// The broker's membership in a cluster: tracks its incarnation, and makes clients fail over when the broker is fenced or loses the metadata.
+import { errorOf, isPlatformError } from '#base/error'
+import type { Logger } from '#base/port/logger'
+import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
+import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
+import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
+import type { BrokerIdentity } from '#contract/record/session'
+
+/** The dependencies that a broker has only in a cluster. */
+export interface ClusterSide {
+  readonly standing: ClusterStanding
+  readonly roster: ClusterRoster
+  readonly sessionWatch: SessionWatch
+  readonly delayedWatch: DelayedWatch
+  readonly server: RpcServer
+  readonly client: Pick<RpcClient, 'unary' | 'duplex'>
+  /** The ids of the other nodes that currently take part in messaging. */
+  readonly others: () => readonly number[]
+  /** Whether the cluster is only one node and its workers, which all stop together. */
+  readonly isAlone: () => boolean
+}
+
+export class Membership {
+  readonly #standing: ClusterStanding
+  readonly #failOverClients: () => Promise<void>
+  readonly #logger: Logger
+  readonly #crash: (reason: Error) => void
+  #incarnation: BrokerIdentity | undefined
+  #renewing: Promise<void> | undefined
+
+  constructor(standing: ClusterStanding, failOverClients: () => Promise<void>, logger: Logger, crash: (reason: Error) => void) {
+    this.#standing = standing
+    this.#failOverClients = failOverClients
+    this.#logger = logger
+    this.#crash = crash
+  }
+
+  start(): void {
+    this.#incarnation = this.#standing.life
+    this.#standing.follow({ fenced: () => this.#renewIfFenced(), cutOff: () => this.#onCutOff() })
+    this.#renewIfFenced()
+  }
+
+  get incarnation(): BrokerIdentity {
+    return this.#incarnation ?? this.#standing.life
+  }
+
+  get canOpenSessions(): boolean {
+    return this.#renewing === undefined && this.#standing.hasMetadata
+  }
+
+  #renewIfFenced(): void {
+    if (this.#renewing !== undefined || !this.#standing.isFenced(this.incarnation)) return
+    this.#logger.log('warn', 'the cluster has fenced this broker and closed its sessions; its clients must reconnect')
+    this.#renewing = this.#renew().then(
+      () => {
+        this.#renewing = undefined
+        this.#renewIfFenced()
+      },
+      (error: unknown) => {
+        if (!isPlatformError(error)) this.#crash(errorOf(error))
+      },
+    )
+  }
+
+  async #renew(): Promise<void> {
+    await this.#failOverClients()
+    this.#incarnation = await this.#standing.renew()
+  }
+
+  #onCutOff(): void {
+    // Isolation may last for hours, and the controller logs it once.
+    if (!this.#standing.isIsolated)
+      this.#logger.log('warn', 'this broker cannot reach the metadata; disconnecting its clients so that they fail over')
+    this.#failOverClients().catch((error: unknown) => this.#crash(errorOf(error)))
+  }
+}

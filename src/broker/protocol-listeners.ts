@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs the listeners of one protocol: accepts within the limits, registers and counts connections, and drains them at shutdown.
+// Limits are counted per protocol, so a connection storm in one does not use up the allowance of another.
+import { hostOf } from '#base/address'
+import type { Component } from '#base/component'
+import type { ListenerSettings } from '#base/config/listener'
+import { inTurns, spread } from '#base/pace/turns'
+import type { Counter } from '#base/port/metrics'
+import type { Channel, ChannelHandler } from '#base/port/network'
+import type { ConnectionSource } from './connection/connection-registry.ts'
+import { Acceptor, IGNORING_HANDLER } from './listener/acceptor.ts'
+import { ListenerSet } from './listener/listener-set.ts'
+import type { BrokerServices, Endpoint, Frontend, Protocol } from './protocol.ts'
+
+export class ProtocolListeners implements Component, ConnectionSource {
+  readonly name: string
+  readonly protocol: string
+  readonly #services: BrokerServices
+  readonly #frontend: Frontend
+  readonly #hasSessions: boolean
+  readonly #listeners: ListenerSet<Endpoint>
+  readonly #acceptor: Acceptor<Endpoint>
+  readonly #opened: Counter
+
+  constructor(services: BrokerServices, { name: protocol, sessions }: Protocol, frontend: Frontend) {
+    const { ports, shared, config } = services
+    const { logger, security, refusals, connections } = shared
+    this.name = `${protocol} listeners`
+    this.protocol = protocol
+    this.#services = services
+    this.#frontend = frontend
+    this.#hasSessions = sessions !== undefined
+
+    const { metrics } = ports
+    const labels = { protocol }
+    metrics.gauge('robustmq_protocol_connections', 'Open client connections, by protocol.', () => connections.count(protocol), labels)
+    this.#opened = metrics.counter('robustmq_protocol_connections_opened_total', 'Client connections opened, by protocol.', labels)
+    const rejected = metrics.counter('robustmq_protocol_connections_rejected_total', 'Connections over a limit, by protocol.', labels)
+
+    const network = frontend.inWorkers ? ports.network : (ports.network.servedHere ?? ports.network)
+    this.#listeners = new ListenerSet({ ...ports, network, logger }, frontend.endpoints, frontend.packetBytesMax, ({ admission }) =>
+      security.needsPassword(admission),
+    )
+    this.#acceptor = new Acceptor(
+      this.#listeners,
+      Math.min(network.channelsMax, frontend.connectionsMax ?? Number.POSITIVE_INFINITY),
+      (channel, endpoint) => (network.servesElsewhere === true ? this.#leaveToWorker(channel, endpoint) : this.#serve(channel, endpoint)),
+      (channel, { sentence, limit }, { name: listener }) => {
+        rejected.add(1)
+        refusals.refused({ clientId: undefined, address: hostOf(channel.remote) }, sentence, { listener })
+        frontend.onRejected?.(limit)
+      },
+      () => config().mqtt,
+      ports.clock,
+    )
+  }
+
+  addresses(): readonly string[] {
+    return this.#listeners.addresses
+  }
+
+  async start(): Promise<void> {
+    await this.#acceptor.start()
+    await this.#frontend.advertise?.(true)
+  }
+
+  reload(): Promise<void> {
+    return this.#listeners.refresh()
+  }
+
+  async stop(): Promise<void> {
+    const { shared, cluster } = this.#services
+    // First, so that other brokers do not send the disconnected clients back here.
+    await this.#frontend.advertise?.(false)
+    await this.#acceptor.stop()
+    const hasOtherBrokers = cluster !== undefined && cluster.others().length > 0 && !cluster.isAlone()
+    const pace = hasOtherBrokers && this.#hasSessions ? spread : inTurns
+    const closing: Promise<void>[] = []
+    await pace(shared.clock, shared.connections.list(this.protocol), (connection) => closing.push(connection.shutDown(hasOtherBrokers)))
+    await Promise.all(closing)
+    await shared.connections.cleanedUp()
+  }
+
+  release(channel: Channel, listener: ListenerSettings): void {
+    this.#acceptor.released(channel, listener)
+  }
+
+  #serve(channel: Channel, endpoint: Endpoint): ChannelHandler {
+    const connection = endpoint.accept(channel)
+    this.#services.shared.connections.add(connection, this, endpoint, channel)
+    this.#opened.add(1)
+    return connection
+  }
+
+  /** The connection still counts in this process, so that the limits hold for all workers together. */
+  #leaveToWorker(channel: Channel, endpoint: Endpoint): ChannelHandler {
+    return { ...IGNORING_HANDLER, onClose: () => this.release(channel, endpoint) }
+  }
+}

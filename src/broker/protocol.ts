@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// The contract between the broker and a client protocol. src/protocol/README.md describes how to add one.
+import type { Component } from '#base/component'
+import type { ListenerSettings } from '#base/config/listener'
+import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
+import type { Channel, ChannelHandler } from '#base/port/network'
+import type { ClaimSink } from '#contract/client/claims'
+import type { PackedFormat } from '#contract/client/partition-client'
+import type { ApiRoute } from '#contract/http/route'
+import type { BrokerDeps, SessionCounts, SharedParts } from './compose.ts'
+import type { ClientConnection } from './connection/connection-registry.ts'
+import type { Limit } from './metric/operation-metrics.ts'
+
+/** What the broker supplies to each protocol. */
+export interface BrokerServices extends BrokerDeps {
+  /** The current configuration, which a reload replaces. */
+  readonly config: () => Config
+  readonly shared: SharedParts
+}
+
+/** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */
+export type ProtocolFactory = (services: BrokerServices) => Protocol
+
+export interface Protocol {
+  /** The value of `protocol` in metrics and in the admin API. */
+  readonly name: string
+  /** Started in order before the listeners open, and stopped in reverse after the last connection has closed. */
+  readonly components: readonly Component[]
+  readonly routes: readonly ApiRoute[]
+  /** Undefined when this process accepts no clients of the protocol. */
+  readonly frontend: Frontend | undefined
+  /**
+   * Present when clients hold sessions that this broker's incarnation owns. Such clients are evicted when the broker is fenced or loses the
+   * metadata, and are drained gradually at shutdown, because each one reopens its session elsewhere.
+   */
+  readonly sessions?: SessionCounts
+  /** Decodes the batches that the protocol stores in its own wire format. */
+  readonly recordFormat?: PackedFormat
+  /** Called with the topic settings at startup and after every change. */
+  setTopics?(topics: readonly TopicRow[]): void
+  /** Reports the records that consumers still need, so that retention keeps them. */
+  reportRetentionHolds?(sink: ClaimSink): Promise<void>
+}
+
+/** How a protocol accepts clients. */
+export interface Frontend {
+  readonly endpoints: readonly Endpoint[]
+  /** Whether worker processes serve the connections, on a node that has workers. */
+  readonly inWorkers: boolean
+  /** The limit for all endpoints together. The limit on open files always applies. */
+  readonly connectionsMax?: number
+  /** The size of the largest packet, which bounds WebSocket messages. */
+  readonly packetBytesMax: number
+  /** The broker has closed a new connection because of a limit, and has logged that. */
+  onRejected?(limit: Limit | undefined): void
+  /** Called after the listeners have opened and before they close, for protocols whose clients discover brokers. */
+  advertise?(isOpen: boolean): Promise<void>
+}
+
+export interface Endpoint extends ListenerSettings {
+  readonly alpn: readonly string[]
+  /** The broker registers the returned connection. The protocol calls `ConnectionRegistry.remove` when the connection has closed. */
+  accept(channel: Channel): ClientConnection & ChannelHandler
+}
