@@ -1,5 +1,5 @@
-# One node of RobustMQ. The configuration is config.toml plus ROBUSTMQ_<SECTION>__<KEY> variables; data is under /data.
-# On linux/amd64 RocksDB comes as a ready-made binary. On linux/arm64 the first build compiles it, for about ten minutes, in a layer of its own.
+# A RobustMQ node. The configuration is config.toml plus ROBUSTMQ_<SECTION>__<KEY> variables; data is under /data.
+# On linux/amd64 RocksDB is prebuilt. On linux/arm64 the first build compiles it in a separate layer, which takes about ten minutes.
 
 FROM node:24-bookworm AS build
 WORKDIR /app
@@ -20,13 +20,13 @@ COPY --from=build /app/dist/src ./dist/src
 COPY --from=build /app/dist/console ./dist/console
 COPY --from=build /app/dist/program ./dist/program
 COPY --from=build /app/scripts/container-health.mjs /app/scripts/container-engine.sh ./
-# /secret is for nodes of a cluster, which share a volume there; see docker-compose.cluster.yml. Volumes take its owner over while it is empty.
+# Cluster nodes share a volume at /secret (see docker-compose.cluster.yml). An empty volume inherits the directory's owner.
 RUN install -d -o node -g node /data /secret
 USER node
 VOLUME /data
 
-# Lists, such as users and rules, are easiest as tables of a configuration file: mount yours as /app/config.toml. docker-compose.yml has an example.
-# A container is reached from outside of it. Anonymous access from there has to be asked for:
+# To define users and ACL rules, mount a configuration file at /app/config.toml. docker-compose.yml has an example.
+# The node listens on all interfaces, so anonymous access must be enabled explicitly:
 # ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS=true
 ENV NODE_ENV=production \
     MALLOC_ARENA_MAX=2 \
@@ -35,9 +35,9 @@ ENV NODE_ENV=production \
     ROBUSTMQ_DATA_PATH=/data \
     ROBUSTMQ_HTTP_HOST=0.0.0.0 \
     ROBUSTMQ_MQTT__BIND=0.0.0.0
-# MQTT, MQTT over TLS, WebSocket, WebSocket with TLS; between nodes; admin, health and metrics.
+# MQTT, MQTT over TLS, WebSocket, WebSocket with TLS; inter-node; admin, health and metrics.
 EXPOSE 1883 8883 8083 8084 1228 58080
 HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["node", "container-health.mjs"]
-# Stopping saves the sessions and tells the clients, within 10 seconds.
+# Graceful shutdown saves sessions and notifies clients within 10 seconds.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["node", "dist/roles/robustmq.cjs", "--config", "config.toml"]

@@ -1,10 +1,10 @@
 # Three nodes that form a cluster: docker compose -f docker-compose.cluster.yml up --build
-# They find each other by the names of their services. None waits for another to be healthy: a node is healthy when a majority is there.
+# Nodes find each other by service name. They start in parallel, because none is healthy without a quorum.
 name: robustmq-cluster
 
 x-node: &node
   build: .
-  # The first node to start draws the secret of the cluster; all read it from the volume that they share.
+  # Whichever node starts first generates the cluster secret in the shared volume.
   command: ["--create-secret"]
   healthcheck:
     test: ["CMD", "node", "container-health.mjs"]
@@ -17,7 +17,7 @@ x-node: &node
 x-environment: &environment
   ROBUSTMQ_META_ADDRS: 1=node1:1228,2=node2:1228,3=node3:1228
   ROBUSTMQ_CLUSTER__SECRET_FILE: /secret/cluster
-  # The ports below are published to this machine only. Publish them wider together with authentication.
+  # The ports below are published on loopback only. Enable authentication before you expose them.
   ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS: "true"
 
 services:

@@ -1,5 +1,5 @@
-# Three nodes that keep metadata and messages, and as many as you like that serve clients: docker compose -f docker-compose.scaled.yml up --build --scale broker=4
-# Brokers have no data. They join when they start, and their clients go to the others when they stop.
+# Three storage nodes (meta and engine) and any number of brokers: docker compose -f docker-compose.scaled.yml up --build --scale broker=4
+# Brokers are stateless. They join at startup, and their clients fail over when they stop.
 name: robustmq-scaled
 
 x-node: &node
@@ -14,13 +14,13 @@ x-node: &node
 
 x-keeper: &keeper
   <<: *node
-  # The first node to start draws the secret of the cluster; all read it from the volume that they share.
+  # Whichever node starts first generates the cluster secret in the shared volume.
   command: ["--create-secret"]
 
 x-environment: &environment
   ROBUSTMQ_META_ADDRS: 1=node1:1228,2=node2:1228,3=node3:1228
   ROBUSTMQ_CLUSTER__SECRET_FILE: /secret/cluster
-  # The ports below are published to this machine only. Publish them wider together with authentication.
+  # The ports below are published on loopback only. Enable authentication before you expose them.
   ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS: "true"
 
 services:

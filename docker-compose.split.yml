@@ -1,4 +1,4 @@
-# Each role on its own nodes: three meta nodes, three engines and two brokers. Engines and brokers join by themselves:
+# Each role on its own nodes: three meta nodes, three engines and two brokers. Engines and brokers join automatically:
 #
 #   docker compose -f docker-compose.split.yml up --build -d --scale engine=4 --scale broker=3
 #
@@ -20,7 +20,7 @@ x-node: &node
 x-environment: &environment
   ROBUSTMQ_META_ADDRS: 1=meta1:1228,2=meta2:1228,3=meta3:1228
   ROBUSTMQ_CLUSTER__SECRET_FILE: /secret/cluster
-  # The ports below are published to this machine only. Publish them wider together with authentication.
+  # The ports below are published on loopback only. Enable authentication before you expose them.
   ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS: "true"
 
 services:

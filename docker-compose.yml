@@ -1,21 +1,21 @@
-# One node with all roles, for trying it out: docker compose up --build
+# One node with all roles, for evaluation: docker compose up --build
 services:
   robustmq:
     build: .
     ports:
       - "127.0.0.1:1883:1883"
       - "127.0.0.1:8083:8083"
-      # TLS, open when ROBUSTMQ_TLS__CERT and ROBUSTMQ_TLS__KEY name files that are mounted below.
+      # TLS ports, enabled when ROBUSTMQ_TLS__CERT and ROBUSTMQ_TLS__KEY name files that are mounted below.
       - "127.0.0.1:8883:8883"
       - "127.0.0.1:8084:8084"
       - "127.0.0.1:58080:58080"
     environment:
-      # The ports above are published to this machine only. Publish them wider together with authentication.
+      # The ports above are published on loopback only. Enable authentication before you expose them.
       ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS: "true"
     volumes:
       - robustmq-data:/data
-      # Users, rules and other lists are easier in a file than in the environment. Write them to robustmq.toml beside this file, and take
-      # the line ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS above away:
+      # To define users and ACL rules, write them to robustmq.toml next to this file, uncomment the mount below
+      # and remove ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS above:
       #
       #   [[security.users]]
       #   user_name = "meter-7"

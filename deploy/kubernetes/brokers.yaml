@@ -1,4 +1,4 @@
-# More nodes that serve clients, without data: as many as there are connections for. Name this file in kustomization.yaml to use it.
+# Optional stateless brokers for more connections. Add this file to kustomization.yaml to use it.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,7 +17,7 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Clients are sent to the other nodes within 10 seconds.
+      # A stopping broker redirects its clients to other nodes within 10 seconds.
       terminationGracePeriodSeconds: 20
       securityContext:
         runAsNonRoot: true

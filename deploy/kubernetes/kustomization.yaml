@@ -1,12 +1,12 @@
-# Three nodes of RobustMQ that form a cluster. Takes Kubernetes 1.28 or later. docs/start/containers.md says what to do before: kubectl apply -k deploy/kubernetes
+# A three-node cluster for Kubernetes 1.28 or later. See docs/start/containers.md, then: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - nodes.yaml
   - services.yaml
-  # More nodes that serve clients, without data:
+  # Optional stateless brokers:
   # - brokers.yaml
-# Where your registry has the image that the Dockerfile makes.
+# Set this to the image that you built from the Dockerfile and pushed.
 images:
   - name: robustmq
     newName: robustmq

@@ -1,4 +1,4 @@
-# Nodes with all roles. Each has a volume, and the number of its pod as its id.
+# Nodes with all roles. Each pod has a volume and uses its ordinal as its node id.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -9,10 +9,10 @@ metadata:
 spec:
   serviceName: robustmq-nodes
   replicas: 3
-  # Ids of nodes begin at 1.
+  # Node ids start at 1.
   ordinals:
     start: 1
-  # None is ready before a majority is there.
+  # Start in parallel, because no pod is ready without a quorum.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -23,7 +23,7 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Stopping saves the sessions and tells the clients, within 10 seconds.
+      # Graceful shutdown saves sessions and notifies clients within 10 seconds.
       terminationGracePeriodSeconds: 20
       securityContext:
         runAsNonRoot: true
@@ -33,7 +33,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # On different machines, where there are as many.
+      # Spread the pods across machines where possible.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -50,7 +50,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            # A pod knows its own name before others do.
+            # A pod can resolve its own name before cluster DNS publishes it.
             - name: ROBUSTMQ_NODE_IP
               valueFrom:
                 fieldRef:
@@ -69,7 +69,7 @@ spec:
               containerPort: 1228
             - name: http
               containerPort: 58080
-          # Opening much data takes a while.
+          # Allow time to open a large data directory.
           startupProbe:
             httpGet:
               path: /health/live
@@ -89,7 +89,7 @@ spec:
               port: http
             periodSeconds: 5
             timeoutSeconds: 5
-          # Publishers wait when a node holds more than four fifths of its limit.
+          # Backpressure starts at 80% of the memory limit.
           resources:
             requests:
               cpu: 500m
@@ -125,7 +125,7 @@ spec:
           requests:
             storage: 20Gi
 ---
-# Two of three make a majority: maintenance of the machines takes one at a time.
+# Two of three replicas are a quorum: evict one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

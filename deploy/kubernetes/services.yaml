@@ -1,4 +1,4 @@
-# For clients: any node that is ready.
+# Routes clients to any ready node.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ spec:
       port: 8083
       targetPort: ws
 ---
-# Gives the nodes names by which they find each other, before any of them is ready.
+# Headless Service for peer discovery. Publishes DNS names before the pods are ready.
 apiVersion: v1
 kind: Service
 metadata:

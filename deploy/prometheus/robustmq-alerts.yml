@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: name this file under rule_files in the configuration of Prometheus. docs/operate/monitoring.md says what to do about each alarm.
+# Prometheus alert rules. Add this file to rule_files. See docs/operate/monitoring.md for how to respond to each alarm.
 groups:
   - name: robustmq
     rules:
@@ -8,7 +8,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
 
       - alert: RobustmqAlarm
         expr: robustmq_alarm{alarm!~"connector.*|archive.*"} == 1
@@ -17,15 +17,15 @@ groups:
           severity: critical
         annotations:
           summary: "alarm {{ $labels.alarm }} at {{ $labels.instance }}"
-          description: "`robustmq ctl alarms` says what is wrong and what to do."
+          description: "`robustmq ctl alarms` shows the cause and the remedy."
 
       - alert: RobustmqDamagedData
         expr: robustmq_engine_damaged_ranges > 0 or robustmq_engine_damaged_places > 0
         labels:
           severity: critical
         annotations:
-          summary: "stored data of {{ $labels.instance }} is damaged"
-          description: "`robustmq ctl logs` shows where, /health/ready says more."
+          summary: "corrupt data on {{ $labels.instance }}"
+          description: "`robustmq ctl logs` shows the affected ranges; see also /health/ready."
 
       - alert: RobustmqArchiveFails
         expr: robustmq_alarm{alarm="archive"} == 1
@@ -34,7 +34,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot use an archive"
-          description: "Messages stay on the local disk meanwhile. `robustmq ctl archive list` says why."
+          description: "Messages stay on the local disk meanwhile. `robustmq ctl archive list` shows the error."
 
       - alert: RobustmqArchiveLags
         expr: robustmq_alarm{alarm="archive_lag"} == 1
@@ -42,7 +42,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "an archive lags at {{ $labels.instance }}"
+          summary: "an archive is lagging on {{ $labels.instance }}"
           description: "`robustmq ctl archive list` shows the backlog."
 
       - alert: RobustmqConnectorFails
@@ -51,8 +51,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "a connector fails at {{ $labels.instance }}"
-          description: "`robustmq ctl alarms` names it."
+          summary: "a connector is failing on {{ $labels.instance }}"
+          description: "`robustmq ctl alarms` identifies the connector."
 
       - alert: RobustmqConnectorLags
         expr: robustmq_alarm{alarm="connector_lag"} == 1
@@ -60,7 +60,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "a connector lags at {{ $labels.instance }}"
+          summary: "a connector is lagging on {{ $labels.instance }}"
           description: "`robustmq ctl connectors list` shows the backlog."
 
       - alert: RobustmqMessagesMissed
@@ -69,8 +69,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "subscribers at {{ $labels.instance }} miss messages: {{ $labels.reason }}"
-          description: "`robustmq ctl events --kind message_dropped` names them."
+          summary: "{{ $labels.instance }} is dropping messages: {{ $labels.reason }}"
+          description: "`robustmq ctl events --kind message_dropped` lists the affected subscribers."
 
       - alert: RobustmqSlowAcknowledgements
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(robustmq_acknowledgement_seconds_bucket[5m]))) > 1
@@ -86,5 +86,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "clients at {{ $labels.instance }} meet the limit {{ $labels.limit }} again and again"
+          summary: "clients at {{ $labels.instance }} repeatedly hit the limit {{ $labels.limit }}"
           description: "docs/reference/limits.md has the key of each limit."

@@ -17,7 +17,7 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Clients are sent to the other nodes within 10 seconds.
+      # A stopping broker redirects its clients to other nodes within 10 seconds.
       terminationGracePeriodSeconds: 20
       securityContext:
         runAsNonRoot: true

@@ -1,4 +1,4 @@
-# Engines store the messages. A new pod joins by itself; drain and remove an engine before you scale down (docs/start/containers.md).
+# Engines store the messages. A new pod joins automatically; drain and remove an engine before you scale down (docs/start/containers.md).
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -11,7 +11,7 @@ spec:
   replicas: 3
   ordinals:
     start: 1
-  # None is ready without a quorum.
+  # Start in parallel, because no pod is ready without a quorum.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -32,7 +32,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # On different machines, where there are as many.
+      # Spread the pods across machines where possible.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -57,7 +57,7 @@ spec:
               containerPort: 1228
             - name: http
               containerPort: 58080
-          # Opening much data takes a while.
+          # Allow time to open a large data directory.
           startupProbe:
             httpGet:
               path: /health/live

@@ -6,7 +6,7 @@ resources:
   - engines.yaml
   - brokers.yaml
   - services.yaml
-# Where your registry has the image that the Dockerfile makes.
+# Set this to the image that you built from the Dockerfile and pushed.
 images:
   - name: robustmq
     newName: robustmq

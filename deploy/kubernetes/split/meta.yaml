@@ -9,10 +9,10 @@ metadata:
 spec:
   serviceName: robustmq-meta
   replicas: 3
-  # Ids of nodes begin at 1.
+  # Node ids start at 1.
   ordinals:
     start: 1
-  # None is ready without a quorum.
+  # Start in parallel, because no pod is ready without a quorum.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -33,7 +33,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # On different machines, where there are as many.
+      # Spread the pods across machines where possible.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -52,7 +52,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            # A pod knows its own name before others do.
+            # A pod can resolve its own name before cluster DNS publishes it.
             - name: ROBUSTMQ_NODE_IP
               valueFrom:
                 fieldRef:
@@ -67,7 +67,7 @@ spec:
               containerPort: 1228
             - name: http
               containerPort: 58080
-          # Opening much data takes a while.
+          # Allow time to open a large data directory.
           startupProbe:
             httpGet:
               path: /health/live

@@ -1,4 +1,4 @@
-# For clients: any broker that is ready.
+# Routes clients to any ready broker.
 apiVersion: v1
 kind: Service
 metadata:
