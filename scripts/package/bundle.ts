@@ -48,7 +48,7 @@ async function bundle(root: string, entry: string, assets: Map<string, Buffer>):
     minifySyntax: true,
     legalComments: 'none',
     banner: { js: `${NO_DEPRECATION}\n${REQUIRE}` },
-    plugins: [singleModules(root), nativeLibraries(root, assets)],
+    plugins: [lazyProtobuf(), singleModules(root), nativeLibraries(root, assets)],
     // Only code for an installation asks for the place of a module.
     logOverride: { 'empty-import-meta': 'silent' },
     logLevel: 'warning',
@@ -89,6 +89,18 @@ function nativeLibraries(root: string, assets: Map<string, Buffer>): Plugin {
         assets.set(name, readFileSync(file))
         return { contents: `module.exports = require(${loader}).loadPackedLibrary(${JSON.stringify(name)})`, resolveDir: root }
       })
+    },
+  }
+}
+
+/** Defers loading protobufjs until a codec first uses it: a standalone node never does, and the codecs cannot await an import. */
+export function lazyProtobuf(): Plugin {
+  return {
+    name: 'lazy protobufjs',
+    setup({ onLoad }) {
+      onLoad({ filter: /[\\/]protobufjs[\\/]light\.js$/ }, () => ({
+        contents: "export default new Proxy({}, { get: (_, name) => require('./src/index-light.js')[name] })",
+      }))
     },
   }
 }

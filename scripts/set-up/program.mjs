@@ -12,6 +12,7 @@ export const PROGRAM_OUTPUT = `${OUTPUT_DIRECTORY}/main.js`
 
 export async function bundleProgram(root) {
   const { build } = await import('esbuild')
+  const { lazyProtobuf, packagesIn } = await import(pathToFileURL(path.join(root, 'dist/scripts/package/bundle.js')).href)
   const { optionalDependencies } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
   rmSync(path.join(root, OUTPUT_DIRECTORY), { recursive: true, force: true })
   const { metafile } = await build({
@@ -26,6 +27,7 @@ export async function bundleProgram(root) {
     target: 'node20',
     // They have native parts, or may be absent.
     external: ['rocksdb', 'level-rocksdb', 'bufferutil', 'utf-8-validate', ...Object.keys(optionalDependencies)],
+    plugins: [lazyProtobuf()],
     define: { 'import.meta.url': 'PLACE_OF_MODULES' },
     banner: {
       js: [
@@ -38,7 +40,6 @@ export async function bundleProgram(root) {
     logLevel: 'warning',
     metafile: true,
   })
-  const { packagesIn } = await import(pathToFileURL(path.join(root, 'dist/scripts/package/bundle.js')).href)
   const { licensesOf } = await import(pathToFileURL(path.join(root, 'dist/scripts/package/licenses.js')).href)
   writeFileSync(path.join(root, OUTPUT_DIRECTORY, 'LICENSES'), licensesOf(root, packagesIn(metafile)))
 }

@@ -229,7 +229,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   'lossless-json': ['src/base/value/', 'src/console/'],
   jose: ['src/broker/security/source/', 'src/runtime/source/'],
   re2js: ['src/base/text/'],
-  protobufjs: ['src/broker/schema/protobuf/'],
+  protobufjs: ['src/contract/proto/', 'src/broker/schema/protobuf/'],
   preact: ['src/console/'],
 }
 

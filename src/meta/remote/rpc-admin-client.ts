@@ -3,6 +3,7 @@
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
+import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../wire/admin-wire.ts'
 
 /** A change waits for a majority, and a transfer for an election. */
@@ -20,7 +21,7 @@ export class RpcAdminClient implements MetaAdminClient {
   }
 
   async status(): Promise<readonly MetaGroupStatus[]> {
-    return wire.decodeStatusReply(await this.#call(wire.ADMIN_METHOD.status, Buffer.alloc(0)))
+    return proto.StatusReply.decode(await this.#call(wire.ADMIN_METHOD.status, Buffer.alloc(0))).groups
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
@@ -28,7 +29,7 @@ export class RpcAdminClient implements MetaAdminClient {
   }
 
   async transferLeadership(group: number, to: NodeId): Promise<void> {
-    await this.#call(wire.ADMIN_METHOD.transferLeadership, wire.encodeTransferLeadership({ group, to }))
+    await this.#call(wire.ADMIN_METHOD.transferLeadership, proto.TransferLeadershipRequest.encode({ group, to }))
   }
 
   async numbers(): Promise<ReadonlyMap<string, number>> {
@@ -40,27 +41,27 @@ export class RpcAdminClient implements MetaAdminClient {
   }
 
   async standing(node: NodeId): Promise<Standing> {
-    return wire.decodeStandingReply(await this.#call(wire.ADMIN_METHOD.standing, wire.encodeStanding(node)))
+    return wire.decodeStandingReply(await this.#call(wire.ADMIN_METHOD.standing, proto.StandingRequest.encode({ node })))
   }
 
   async setAddress(node: NodeId, address: string): Promise<void> {
-    await this.#call(wire.ADMIN_METHOD.setAddress, wire.encodeSetAddress({ node, address }))
+    await this.#call(wire.ADMIN_METHOD.setAddress, proto.SetAddressRequest.encode({ node, address }))
   }
 
   async removeAddress(node: NodeId): Promise<void> {
-    await this.#call(wire.ADMIN_METHOD.removeAddress, wire.encodeRemoveAddress(node))
+    await this.#call(wire.ADMIN_METHOD.removeAddress, proto.RemoveAddressRequest.encode({ node }))
   }
 
   async admitBroker(address: string): Promise<NodeId> {
-    return wire.decodeAdmitBrokerReply(await this.#call(wire.ADMIN_METHOD.admitBroker, wire.encodeAdmitBroker(address)))
+    return proto.AdmitBrokerReply.decode(await this.#call(wire.ADMIN_METHOD.admitBroker, proto.AdmitBrokerRequest.encode({ address }))).node
   }
 
   async drain(node: NodeId, isDrained: boolean): Promise<void> {
-    await this.#call(wire.ADMIN_METHOD.drain, wire.encodeDrain(node, isDrained))
+    await this.#call(wire.ADMIN_METHOD.drain, proto.DrainRequest.encode({ node, drained: isDrained }))
   }
 
   async dropLog(group: number): Promise<void> {
-    await this.#call(wire.ADMIN_METHOD.dropLog, wire.encodeDropLog(group))
+    await this.#call(wire.ADMIN_METHOD.dropLog, proto.DropLogRequest.encode({ group }))
   }
 
   #call(method: string, request: Buffer): Promise<Buffer> {

@@ -18,6 +18,7 @@ import type {
   KvWatchRequest,
   KvWriteOptions,
 } from '#contract/client/kv-client'
+import * as proto from '#contract/proto/generated/meta'
 import { KvWrites } from '../kv/kv-writes.ts'
 import * as wire from '../wire/kv-wire.ts'
 
@@ -36,13 +37,13 @@ export class RpcKvClient extends KvWrites implements KvClient {
   }
 
   async get(key: Buffer, options: KvReadOptions = {}): Promise<KvGetReply> {
-    const request = wire.encodeGetRequest({ key, stale: options.consistency === 'stale' })
-    return wire.decodeGetReply(await this.#call(wire.KV_METHOD.get, request, options))
+    const request = proto.GetRequest.encode({ key, stale: options.consistency === 'stale' })
+    return proto.GetReply.decode(await this.#call(wire.KV_METHOD.get, request, options))
   }
 
   async range(request: KvRangeRequest, options: KvReadOptions = {}): Promise<KvRangeReply> {
     const message = wire.encodeRangeRequest({ request, stale: options.consistency === 'stale' })
-    return wire.decodeRangeReply(await this.#call(wire.KV_METHOD.range, message, options))
+    return proto.RangeReply.decode(await this.#call(wire.KV_METHOD.range, message, options))
   }
 
   async transaction(transaction: KvTransaction, options: KvWriteOptions = {}): Promise<KvTransactionReply> {
@@ -52,12 +53,12 @@ export class RpcKvClient extends KvWrites implements KvClient {
 
   watch(request: KvWatchRequest): KvWatch {
     return new RpcWatch((handler) =>
-      this.#rpc.serverStream(this.#node, `${wire.KV_SERVICE}/${wire.KV_METHOD.watch}`, wire.encodeWatchRequest(request), handler),
+      this.#rpc.serverStream(this.#node, `${wire.KV_SERVICE}/${wire.KV_METHOD.watch}`, proto.WatchRequest.encode(request), handler),
     )
   }
 
   async openSession(options: KvCallOptions = {}): Promise<number> {
-    return wire.decodeOpenSessionReply(await this.#call(wire.KV_METHOD.openSession, Buffer.alloc(0), options))
+    return proto.OpenSessionReply.decode(await this.#call(wire.KV_METHOD.openSession, Buffer.alloc(0), options)).session
   }
 
   #call(method: string, request: Buffer, { deadlineMs = DEADLINE_MS }: KvCallOptions): Promise<Buffer> {

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages of the service Rejoin, after contract/proto/rejoin.proto. Decoders throw invalid.
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+// Converts between the types of RejoinClient and the messages of rejoin.proto.
 import type { NodeId } from '#base/port/peer-transport'
 import { REJOIN_PHASES, type Rejoin, type RejoinState } from '#contract/client/cluster/rejoin-client'
-import { ProtoFields, ProtoWriter } from './proto-fields.ts'
+import * as proto from '#contract/proto/generated/rejoin'
+import { unknownValue } from '#contract/proto/message-codec'
 
 export const REJOIN_SERVICE = 'Rejoin'
 
@@ -15,41 +14,29 @@ export interface RejoinRequest {
 }
 
 export const encodeRequest = ({ node, rejoin, group }: RejoinRequest): Buffer =>
-  new ProtoWriter()
-    .number(1, node)
-    .optionalBytes(2, rejoin && encodeRejoin(rejoin))
-    .optionalNumber(3, group)
-    .take()
+  proto.RejoinRequest.encode({ node, rejoin: rejoin && toRecord(rejoin), group })
 
 export function decodeRequest(message: Buffer): Required<RejoinRequest> {
-  const fields = new ProtoFields(message)
-  return { node: fields.number(1), rejoin: decodeRejoin(fields.bytes(2)), group: fields.number(3) }
+  const { node, rejoin, group } = proto.RejoinRequest.decode(message)
+  return { node, rejoin: fromRecord(rejoin), group }
 }
 
 export const encodeState = (state: RejoinState): Buffer =>
-  new ProtoWriter().bytes(1, encodeRejoin(state)).text(2, state.clusterId).flag(3, state.isRemoved).take()
+  proto.RejoinState.encode({ rejoin: toRecord(state), clusterId: state.clusterId, removed: state.isRemoved })
 
 export function decodeState(message: Buffer): RejoinState {
-  const fields = new ProtoFields(message)
-  return { ...decodeRejoin(fields.bytes(1)), clusterId: fields.text(2), isRemoved: fields.flag(3) }
+  const { rejoin, clusterId, removed } = proto.RejoinState.decode(message)
+  return { ...fromRecord(rejoin), clusterId, isRemoved: removed }
 }
 
-const encodeRejoin = ({ generation, phase, wasVoter, indexes }: Rejoin): Buffer =>
-  new ProtoWriter()
-    .number(1, generation)
-    .number(2, REJOIN_PHASES.indexOf(phase))
-    .flag(3, wasVoter)
-    .messages(4, indexes, ([group, index]) => new ProtoWriter().number(1, group).number(2, index).take())
-    .take()
+const toRecord = (rejoin: Rejoin): proto.RejoinRecord => ({
+  ...rejoin,
+  phase: REJOIN_PHASES.indexOf(rejoin.phase),
+  indexes: rejoin.indexes.map(([group, index]) => ({ group, index })),
+})
 
-function decodeRejoin(message: Buffer): Rejoin {
-  const fields = new ProtoFields(message)
-  const phase = REJOIN_PHASES[fields.number(2)]
-  if (phase === undefined)
-    throw new PlatformError(ERROR_CODES.invalid, `${fields.number(2)} is no phase of a rejoin; run compatible versions`)
-  const indexes = fields.messages(4, (bytes) => {
-    const pair = new ProtoFields(bytes)
-    return [pair.number(1), pair.number(2)] as const
-  })
-  return { generation: fields.number(1), phase, wasVoter: fields.flag(3), indexes }
+function fromRecord(record: proto.RejoinRecord): Rejoin {
+  const phase = REJOIN_PHASES[record.phase]
+  if (phase === undefined) throw unknownValue('rejoin phase', record.phase)
+  return { ...record, phase, indexes: record.indexes.map(({ group, index }) => [group, index]) }
 }

@@ -4,6 +4,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RpcService, RpcSink, RpcSource, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { KvClient } from '#contract/client/kv-client'
+import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../../wire/kv-wire.ts'
 
 export function kvRpcService(kv: KvClient): RpcService {
@@ -11,15 +12,15 @@ export function kvRpcService(kv: KvClient): RpcService {
     [
       wire.KV_METHOD.get,
       async (message) => {
-        const { key, stale } = wire.decodeGetRequest(message)
-        return wire.encodeGetReply(await kv.get(key, readOptions(stale)))
+        const { key, stale } = proto.GetRequest.decode(message)
+        return proto.GetReply.encode(await kv.get(key, readOptions(stale)))
       },
     ],
     [
       wire.KV_METHOD.range,
       async (message) => {
         const { request, stale } = wire.decodeRangeRequest(message)
-        return wire.encodeRangeReply(await kv.range(request, readOptions(stale)))
+        return proto.RangeReply.encode(await kv.range(request, readOptions(stale)))
       },
     ],
     [
@@ -29,7 +30,7 @@ export function kvRpcService(kv: KvClient): RpcService {
         return wire.encodeTransactReply(await kv.transaction(transaction, attempt === undefined ? {} : { attempt }))
       },
     ],
-    [wire.KV_METHOD.openSession, async () => wire.encodeOpenSessionReply(await kv.openSession())],
+    [wire.KV_METHOD.openSession, async () => proto.OpenSessionReply.encode({ session: await kv.openSession() })],
   ])
   return { unary, serverStream: new Map([[wire.KV_METHOD.watch, (message, sink) => new WatchStream(kv, message, sink)]]) }
 }

@@ -5,6 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, NodeHealth, Standing } from '#contract/client/meta-admin-client'
+import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../../wire/admin-wire.ts'
 
 /** What is administered: a Raft group, as far as that takes. */
@@ -120,7 +121,7 @@ export class AdminService implements MetaAdminClient {
     const done = Buffer.alloc(0)
     return {
       unary: new Map<string, UnaryHandler>([
-        [wire.ADMIN_METHOD.status, async () => wire.encodeStatusReply(await this.status())],
+        [wire.ADMIN_METHOD.status, async () => proto.StatusReply.encode({ groups: await this.status() })],
         [
           wire.ADMIN_METHOD.changeMembers,
           async (message) => {
@@ -132,45 +133,49 @@ export class AdminService implements MetaAdminClient {
         [
           wire.ADMIN_METHOD.transferLeadership,
           async (message) => {
-            const { group, to } = wire.decodeTransferLeadership(message)
+            const { group, to } = proto.TransferLeadershipRequest.decode(message)
             await this.transferLeadership(group, to)
             return done
           },
         ],
-        [wire.ADMIN_METHOD.standing, async (message) => wire.encodeStandingReply(await this.standing(wire.decodeStanding(message)))],
+        [
+          wire.ADMIN_METHOD.standing,
+          async (message) => wire.encodeStandingReply(await this.standing(proto.StandingRequest.decode(message).node)),
+        ],
         [wire.ADMIN_METHOD.numbers, async () => wire.encodeNumbersReply(await this.numbers())],
         [wire.ADMIN_METHOD.members, async () => wire.encodeMembersReply(await this.members())],
         [
           wire.ADMIN_METHOD.setAddress,
           async (message) => {
-            const { node, address } = wire.decodeSetAddress(message)
+            const { node, address } = proto.SetAddressRequest.decode(message)
             await this.setAddress(node, address)
             return done
           },
         ],
         [
           wire.ADMIN_METHOD.admitBroker,
-          async (message) => wire.encodeAdmitBrokerReply(await this.admitBroker(wire.decodeAdmitBroker(message))),
+          async (message) =>
+            proto.AdmitBrokerReply.encode({ node: await this.admitBroker(proto.AdmitBrokerRequest.decode(message).address) }),
         ],
         [
           wire.ADMIN_METHOD.drain,
           async (message) => {
-            const { node, isDrained } = wire.decodeDrain(message)
-            await this.drain(node, isDrained)
+            const { node, drained } = proto.DrainRequest.decode(message)
+            await this.drain(node, drained)
             return done
           },
         ],
         [
           wire.ADMIN_METHOD.dropLog,
           async (message) => {
-            await this.dropLog(wire.decodeDropLog(message))
+            await this.dropLog(proto.DropLogRequest.decode(message).group)
             return done
           },
         ],
         [
           wire.ADMIN_METHOD.removeAddress,
           async (message) => {
-            await this.removeAddress(wire.decodeRemoveAddress(message))
+            await this.removeAddress(proto.RemoveAddressRequest.decode(message).node)
             return done
           },
         ],

@@ -11,7 +11,7 @@ import { setUint32 } from '#base/binary/bytes'
 import { asOneBuffer, behindHeader, byteCountOf, copiedCountOf, type Gathered, GatherWriter } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { malformed } from '../wire/proto-bytes.ts'
+import { malformed } from '#contract/proto/message-codec'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from '../wire/status.ts'
 
 /** A batch of 256 KiB with what goes ahead of it still fits. */

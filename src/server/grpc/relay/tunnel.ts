@@ -9,7 +9,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
-import { malformed } from '../wire/proto-bytes.ts'
+import { malformed } from '#contract/proto/message-codec'
 
 const LOOPBACK = '127.0.0.1'
 const TARGET_BYTES = 4

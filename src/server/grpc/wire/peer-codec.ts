@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages of src/contract/proto/peer.proto as bytes. Written by hand, so that large frames are not copied, on the way out or on
-// the way in. Decoders throw `invalid`; fields that they do not know they pass over, as a newer version may send them.
+// Converts handshakes, Raft frames and snapshot parts to and from the messages of peer.proto. Decoders throw `invalid`.
 
 import { crc32c } from '#base/binary/crc32c'
 import { byteCountOf, copiedCountOf, type Gathered, GatherWriter } from '#base/binary/gathered'
-import { varintBytes } from '#base/binary/varint'
+import { varintBytes, writeVarint } from '#base/binary/varint'
+import * as proto from '#contract/proto/generated/peer'
+import { malformed } from '#contract/proto/message-codec'
 import { DISK_ORIGINS, type DiskEvidence } from '../trust/disk-evidence.ts'
-import { fixed32Field, lengthPrefix, malformed, readFields, varintField, writeLengthPrefix } from './proto-bytes.ts'
 import type { ProtocolRange } from './protocol-version.ts'
 
 /** A node as it names itself. */
@@ -40,141 +40,82 @@ export type SnapshotPart =
   | { readonly kind: 'chunk'; readonly data: Buffer }
   | { readonly kind: 'end'; readonly size: number; readonly digest: Buffer }
 
-const FRAME = 1
-/** In a hello. */
-const NUMBER = 11
-const EVIDENCE = 12
+/** The tag of `Frames.frame`: field 1, length-delimited. */
+const FRAME_TAG = 0x0a
 
-/** All frames in one message. */
+/** Encodes a `Frames` message. Written by hand because protobufjs would copy every frame; large ones are passed by reference here. */
 export function encodeFrames(frames: readonly Gathered[]): Gathered {
   let smallBytes = 0
   for (const frame of frames) smallBytes += 1 + varintBytes(byteCountOf(frame)) + copiedCountOf(frame)
   const writer = new GatherWriter(smallBytes)
   for (const frame of frames) {
-    writer.at = writeLengthPrefix(writer.small, FRAME, byteCountOf(frame), writer.at)
+    writer.small[writer.at] = FRAME_TAG
+    writer.at = writeVarint(writer.small, byteCountOf(frame), writer.at + 1)
     writer.add(frame)
   }
   return writer.finish()
 }
 
-/** Slices of the message. */
-export function decodeFrames(message: Buffer): readonly Buffer[] {
-  const frames: Buffer[] = []
-  for (const { number, bytes } of readFields(message)) if (number === FRAME) frames.push(bytes)
-  return frames
-}
+/** Returns views into the message. */
+export const decodeFrames = (message: Buffer): readonly Buffer[] => proto.Frames.decode(message).frame
 
-export function encodeHello({ protocol, cluster, node, disk, boot, peer, nonce, isOperator, address, numbers, evidence }: Hello): Buffer {
-  return Buffer.concat([
-    varintField(1, protocol.min),
-    ...text(2, cluster),
-    varintField(3, node),
-    ...text(4, disk),
-    varintField(5, boot),
-    varintField(6, peer),
-    ...bytesField(7, nonce),
-    varintField(8, protocol.max),
-    varintField(9, isOperator ? 1 : 0),
-    ...text(10, address),
-    ...[...numbers].flatMap(([key, value]) => bytesField(NUMBER, Buffer.concat([...text(1, key), varintField(2, value)]))),
-    ...(evidence === undefined ? [] : bytesField(EVIDENCE, encodeEvidence(evidence))),
-  ])
-}
+export const encodeHello = ({ protocol, isOperator, numbers, evidence, ...identity }: Hello): Buffer =>
+  proto.Hello.encode({
+    ...identity,
+    protocol: protocol.min,
+    protocolMax: protocol.max,
+    operator: isOperator,
+    numbers: Array.from(numbers, ([key, value]) => ({ key, value })),
+    evidence: evidence && evidenceToProto(evidence),
+  })
 
 export function decodeHello(message: Buffer): Hello {
-  const all = readFields(message)
-  const fields = new Map(all.map((field) => [field.number, field]))
-  const value = (number: number): number => fields.get(number)?.value ?? 0
-  const bytes = (number: number): Buffer => fields.get(number)?.bytes ?? Buffer.alloc(0)
+  const { protocol, protocolMax, operator, numbers, evidence, ...identity } = proto.Hello.decode(message)
   return {
-    // A release that knew of no ranges spoke one version.
-    protocol: { min: value(1), max: Math.max(value(1), value(8)) },
-    cluster: bytes(2).toString(),
-    node: value(3),
-    disk: bytes(4).toString(),
-    boot: value(5),
-    peer: value(6),
-    nonce: bytes(7),
-    isOperator: value(9) !== 0,
-    address: bytes(10).toString(),
-    numbers: new Map(all.filter(({ number }) => number === NUMBER).map((field) => decodeNumber(field.bytes))),
-    ...(fields.has(EVIDENCE) && { evidence: decodeEvidence(bytes(EVIDENCE)) }),
+    ...identity,
+    // Releases without version ranges support exactly one version.
+    protocol: { min: protocol, max: Math.max(protocol, protocolMax) },
+    isOperator: operator,
+    numbers: new Map(numbers.map(({ key, value }) => [key, value])),
+    ...(evidence && { evidence: evidenceFromProto(evidence) }),
   }
 }
 
-const encodeEvidence = ({ clusterId, generation, origin, hasQuorum, record }: DiskEvidence): Buffer =>
-  Buffer.concat([
-    ...text(1, clusterId),
-    varintField(2, generation),
-    varintField(3, DISK_ORIGINS.indexOf(origin)),
-    varintField(4, hasQuorum ? 1 : 0),
-    varintField(5, record.generation),
-    ...text(6, record.disk),
-    varintField(7, record.boot),
-    varintField(8, record.ownBoot),
-  ])
+const evidenceToProto = ({ origin, record, ...sender }: DiskEvidence): proto.DiskEvidence => ({
+  ...sender,
+  origin: DISK_ORIGINS.indexOf(origin),
+  peerGeneration: record.generation,
+  peerDisk: record.disk,
+  peerBoot: record.boot,
+  ownBoot: record.ownBoot,
+})
 
-function decodeEvidence(message: Buffer): DiskEvidence {
-  const fields = new Map(readFields(message).map((field) => [field.number, field]))
-  const value = (number: number): number => fields.get(number)?.value ?? 0
-  const string = (number: number): string => fields.get(number)?.bytes.toString() ?? ''
-  return {
-    clusterId: string(1),
-    generation: value(2),
-    origin: DISK_ORIGINS[value(3)] ?? 'member',
-    hasQuorum: value(4) !== 0,
-    record: { generation: value(5), disk: string(6), boot: value(7), ownBoot: value(8) },
-  }
-}
+const evidenceFromProto = ({ origin, peerGeneration, peerDisk, peerBoot, ownBoot, ...sender }: proto.DiskEvidence): DiskEvidence => ({
+  ...sender,
+  origin: DISK_ORIGINS[origin] ?? 'member',
+  record: { generation: peerGeneration, disk: peerDisk, boot: peerBoot, ownBoot },
+})
 
-function decodeNumber(message: Buffer): readonly [string, number] {
-  const fields = new Map(readFields(message).map((field) => [field.number, field]))
-  return [fields.get(1)?.bytes.toString() ?? '', fields.get(2)?.value ?? 0]
-}
-
-export const encodeSealed = ({ hello, seal }: Sealed): Buffer => Buffer.concat([...bytesField(1, hello), ...bytesField(2, seal)])
+export const encodeSealed = (sealed: Sealed): Buffer => proto.Sealed.encode(sealed)
 
 export function decodeSealed(message: Buffer): Sealed {
-  const fields = new Map(readFields(message).map((field) => [field.number, field.bytes]))
-  const [hello, seal] = [fields.get(1), fields.get(2)]
-  if (hello === undefined || seal === undefined) throw malformed('a seal is missing')
+  const { hello, seal } = proto.Sealed.decode(message)
+  if (hello === undefined || seal === undefined) throw malformed('the handshake reply lacks its hello or signature')
   return { hello, seal }
 }
 
-export const encodeSnapshotHeader = (header: Buffer): Buffer => Buffer.concat(bytesField(1, header))
+export const encodeSnapshotHeader = (header: Buffer): Buffer => proto.SnapshotPart.encode({ header })
 
-export function encodeSnapshotChunk(data: Buffer): Buffer {
-  const prefix = lengthPrefix(1, data.length)
-  const crc = fixed32Field(2, crc32c(data))
-  return Buffer.concat([lengthPrefix(2, prefix.length + data.length + crc.length), prefix, data, crc])
-}
+export const encodeSnapshotChunk = (data: Buffer): Buffer => proto.SnapshotPart.encode({ chunk: { data, crc: crc32c(data) } })
 
-export function encodeSnapshotEnd(size: number, digest: Buffer): Buffer {
-  return Buffer.concat(bytesField(3, Buffer.concat([varintField(1, size), ...bytesField(2, digest)])))
-}
+export const encodeSnapshotEnd = (size: number, digest: Buffer): Buffer => proto.SnapshotPart.encode({ end: { size, digest } })
 
-/** The data of a chunk are a slice, and have been checked against their CRC. */
+/** Verifies a chunk's CRC and returns its data as a view into the message. */
 export function decodeSnapshotPart(message: Buffer): SnapshotPart {
-  const [part, ...others] = readFields(message)
-  if (part === undefined || others.length > 0) throw malformed('a part of a snapshot is not one thing')
-  switch (part.number) {
-    case 1:
-      return { kind: 'header', header: part.bytes }
-    case 2: {
-      const fields = new Map(readFields(part.bytes).map((field) => [field.number, field]))
-      const data = fields.get(1)?.bytes ?? Buffer.alloc(0)
-      if (fields.get(2)?.value !== crc32c(data)) throw malformed('a chunk of a snapshot is not what was sent')
-      return { kind: 'chunk', data }
-    }
-    case 3: {
-      const fields = new Map(readFields(part.bytes).map((field) => [field.number, field]))
-      return { kind: 'end', size: fields.get(1)?.value ?? 0, digest: fields.get(2)?.bytes ?? Buffer.alloc(0) }
-    }
-    default:
-      throw malformed(`a part of a snapshot is of the unknown kind ${part.number}`)
-  }
+  const { header, chunk, end } = proto.SnapshotPart.decode(message)
+  if (header && !chunk && !end) return { kind: 'header', header }
+  if (end && !header && !chunk) return { kind: 'end', ...end }
+  if (!chunk || header || end) throw malformed('a snapshot part must be exactly one of header, chunk and end')
+  if (chunk.crc !== crc32c(chunk.data)) throw malformed('checksum mismatch in a snapshot chunk')
+  return { kind: 'chunk', data: chunk.data }
 }
-
-const bytesField = (number: number, bytes: Buffer): readonly [Buffer, Buffer] => [lengthPrefix(number, bytes.length), bytes]
-
-const text = (number: number, value: string): readonly [Buffer, Buffer] => bytesField(number, Buffer.from(value))

@@ -7,9 +7,9 @@ import { status as GRPC } from '@grpc/grpc-js'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
+import { malformed } from '#contract/proto/message-codec'
 import type { ServerCall } from '../grpc-call.ts'
 import { decodeSnapshotPart, encodeSnapshotChunk, encodeSnapshotEnd, encodeSnapshotHeader } from './peer-codec.ts'
-import { malformed } from './proto-bytes.ts'
 import { failureOf } from './status.ts'
 
 type OutgoingStream = ClientDuplexStream<Buffer, Buffer>

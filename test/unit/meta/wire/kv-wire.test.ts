@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The messages between nodes: what is written is read, and bytes that are no message are an error of the one who sent them.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
 import { describe, it } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import fc from 'fast-check'
-import protobuf from 'protobufjs'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvAction, KvCompare, KvItem } from '#contract/client/kv-client'
+import * as proto from '#contract/proto/generated/meta'
 import * as admin from '../../../../src/meta/wire/admin-wire.ts'
 import * as wire from '../../../../src/meta/wire/kv-wire.ts'
 
@@ -59,8 +60,8 @@ function roundTrip<T>(values: fc.Arbitrary<T>, encode: (value: T) => Buffer, dec
 }
 
 describe('a message reads as it was written:', () => {
-  it('get', roundTrip(record({ key, stale: fc.boolean() }), wire.encodeGetRequest, wire.decodeGetRequest))
-  it('reply to a get', roundTrip(record({ revision: number, item: optionalItem }), wire.encodeGetReply, wire.decodeGetReply))
+  it('get', roundTrip(record({ key, stale: fc.boolean() }), proto.GetRequest.encode, proto.GetRequest.decode))
+  it('reply to a get', roundTrip(record({ revision: number, item: optionalItem }), proto.GetReply.encode, proto.GetReply.decode))
   it(
     'range',
     roundTrip(
@@ -74,7 +75,7 @@ describe('a message reads as it was written:', () => {
   )
   it(
     'page of a range',
-    roundTrip(record({ revision: number, items: fc.array(item), more: fc.boolean() }), wire.encodeRangeReply, wire.decodeRangeReply),
+    roundTrip(record({ revision: number, items: fc.array(item), more: fc.boolean() }), proto.RangeReply.encode, proto.RangeReply.decode),
   )
   it('transaction', roundTrip(record({ transaction, attempt }), wire.encodeTransactRequest, wire.decodeTransactRequest))
   it(
@@ -89,12 +90,12 @@ describe('a message reads as it was written:', () => {
     'watch',
     roundTrip(
       record({ gte: bytes, lt: end, fromRevision: fc.integer({ min: 1 }), previousValues: fc.boolean() }),
-      wire.encodeWatchRequest,
+      proto.WatchRequest.encode,
       wire.decodeWatchRequest,
     ),
   )
   it('what a watch tells', roundTrip(watchMessage, wire.encodeWatchMessage, wire.decodeWatchMessage))
-  it('session', roundTrip(number, wire.encodeOpenSessionReply, wire.decodeOpenSessionReply))
+  it('session', roundTrip(record({ session: number }), proto.OpenSessionReply.encode, proto.OpenSessionReply.decode))
   it(
     'members',
     roundTrip(
@@ -103,10 +104,13 @@ describe('a message reads as it was written:', () => {
       admin.decodeMembersReply,
     ),
   )
-  it('address of a member', roundTrip(record({ node: number, address: fc.string() }), admin.encodeSetAddress, admin.decodeSetAddress))
-  it('member without an address', roundTrip(number, admin.encodeRemoveAddress, admin.decodeRemoveAddress))
-  it('log that is given up', roundTrip(number, admin.encodeDropLog, admin.decodeDropLog))
-  it('status', roundTrip(fc.array(groupStatus), admin.encodeStatusReply, admin.decodeStatusReply))
+  it(
+    'address of a member',
+    roundTrip(record({ node: number, address: fc.string() }), proto.SetAddressRequest.encode, proto.SetAddressRequest.decode),
+  )
+  it('member without an address', roundTrip(record({ node: number }), proto.RemoveAddressRequest.encode, proto.RemoveAddressRequest.decode))
+  it('log that is given up', roundTrip(record({ group: number }), proto.DropLogRequest.encode, proto.DropLogRequest.decode))
+  it('status', roundTrip(record({ groups: fc.array(groupStatus) }), proto.StatusReply.encode, proto.StatusReply.decode))
   it(
     'change of members',
     roundTrip(
@@ -121,44 +125,44 @@ describe('a message reads as it was written:', () => {
   )
 })
 
-describe('contract/proto/meta.proto', () => {
-  const proto = protobuf.parse(readFileSync(new URL('../../../../../src/contract/proto/meta.proto', import.meta.url), 'utf8')).root
+it('the generated descriptors match the .proto files', () => {
+  const script = fileURLToPath(new URL('../../../../scripts/gen-proto.js', import.meta.url))
+  const { status, stderr } = spawnSync(process.execPath, [script, '--check'], { encoding: 'utf8' })
+  assert.equal(status, 0, stderr)
+})
 
-  /** Reads our bytes by the file, and writes them again. */
-  const again = (type: string, ours: Buffer): Buffer => {
-    const message = proto.lookupType(`robustmq.meta.v1.${type}`)
-    return Buffer.from(message.encode(message.decode(ours)).finish())
-  }
-  const agrees = <T>(type: string, values: fc.Arbitrary<T>, encode: (value: T) => Buffer): void =>
-    fc.assert(
-      fc.property(values, (value) => {
-        const ours = encode(value)
-        assert.deepEqual(again(type, ours), ours)
-      }),
+it('repeated numbers are written unpacked, as earlier releases require', () => {
+  assert.equal(admin.encodeChangeMembers({ group: 1, change: 'promote', nodes: [4, 5] }).toString('hex'), '0801100218041805')
+  assert.equal(proto.GroupStatus.encode({ voters: [1], learners: [2], partial: [3] }).toString('hex'), '380140025003')
+})
+
+it('absent fields decode as their defaults, or as undefined if optional', () => {
+  const empty = Buffer.alloc(0)
+  const defaults = { key: empty, value: empty, createRevision: 0, modRevision: 0, version: 0 }
+  assert.deepEqual(proto.Event.decode(empty), { kind: 0, item: defaults, previous: undefined })
+})
+
+it('a truncated string and an integer above 2^53 - 1 are rejected', () => {
+  for (const hex of ['12056162', '088080808080808010'])
+    assert.throws(
+      () => proto.SetAddressRequest.decode(Buffer.from(hex, 'hex')),
+      (error) => isPlatformError(error, ERROR_CODES.invalid),
     )
-
-  it('describes what is written', () => {
-    agrees('TransactRequest', record({ transaction, attempt }), wire.encodeTransactRequest)
-    agrees('TransactReply', record({ succeeded: fc.boolean(), revision: number, results: fc.array(result) }), wire.encodeTransactReply)
-    agrees('WatchMessage', watchMessage, wire.encodeWatchMessage)
-    agrees('RangeReply', record({ revision: number, items: fc.array(item), more: fc.boolean() }), wire.encodeRangeReply)
-    agrees('GetReply', record({ revision: number, item: optionalItem }), wire.encodeGetReply)
-  })
 })
 
 describe('bytes that are no message', () => {
   it('are refused as invalid, or read as some message, and never break the reader', () => {
     const decoders: readonly ((message: Buffer) => unknown)[] = [
-      wire.decodeGetReply,
-      wire.decodeRangeReply,
+      proto.GetReply.decode,
+      proto.RangeReply.decode,
       wire.decodeTransactRequest,
       wire.decodeTransactReply,
       wire.decodeWatchMessage,
-      admin.decodeStatusReply,
+      proto.StatusReply.decode,
       admin.decodeMembersReply,
-      admin.decodeSetAddress,
-      admin.decodeRemoveAddress,
-      admin.decodeDropLog,
+      proto.SetAddressRequest.decode,
+      proto.RemoveAddressRequest.decode,
+      proto.DropLogRequest.decode,
       admin.decodeChangeMembers,
     ]
     const hostile = fc.oneof(
@@ -184,9 +188,9 @@ describe('bytes that are no message', () => {
 
   it('may have fields that a newer program has added', () => {
     const added = Buffer.concat([
-      wire.encodeOpenSessionReply(7),
+      proto.OpenSessionReply.encode({ session: 7 }),
       Buffer.from([0x78, 0x96, 0x01, 0x7a, 0x01, 0x61, 0x7d, 1, 2, 3, 4, 0x79, 1, 2, 3, 4, 5, 6, 7, 8]),
     ])
-    assert.equal(wire.decodeOpenSessionReply(added), 7)
+    assert.equal(proto.OpenSessionReply.decode(added).session, 7)
   })
 })

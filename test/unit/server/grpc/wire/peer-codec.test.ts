@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The hand-written codec of peer.proto against protobufjs, and against bytes that no honest peer sends.
+// Checks the peer codec against peer.proto and against malformed input.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -84,7 +84,7 @@ describe('codec of peer.proto', () => {
     fc.assert(fc.property(hello, (value) => assert.deepEqual(decodeHello(encodeHello(value)), value)))
     fc.assert(fc.property(fc.array(bytes()), (frames) => assert.deepEqual(decodeFrames(asOneBuffer(encodeFrames(frames))), frames)))
     const message = asOneBuffer(encodeFrames([Buffer.alloc(100, 1), Buffer.alloc(0), Buffer.alloc(20_000, 2)]))
-    assert.ok(decodeFrames(message).every((frame) => frame.buffer === message.buffer))
+    assert.ok(decodeFrames(message).every((frame) => frame.length === 0 || frame.buffer === message.buffer))
     const data = Buffer.from('data')
     assert.deepEqual(decodeSnapshotPart(encodeSnapshotChunk(data)), { kind: 'chunk', data })
     assert.deepEqual(decodeSnapshotPart(encodeSnapshotHeader(data)), { kind: 'header', header: data })
