@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the state machine of a group tells the services of its node that the state in the store has moved on. Most need no more than that, and read what
-// they want, so that nothing is queued for them. Followers are handed what was written.
+// Notifies a node's services when a group's state machine has written to the store. Listeners receive no payload and read the store
+// themselves, so nothing queues up for them. Write observers receive the writes.
 import type { KvOperation } from '#base/port/kv'
 
-/** Told of each batch when it is in the store: the last write of each key. */
+/** Called after each batch is stored, with the last write to each key. */
 export type WriteFollower = (writes: readonly KvOperation[]) => void
 
 export class AppliedSignal {
@@ -12,17 +12,17 @@ export class AppliedSignal {
   #replacements = 0
   #isReplacing = false
 
-  /** A snapshot takes the place of the state at this moment: the store shows a part of it. */
+  /** True while a snapshot is being installed and the store holds only part of the state. */
   get isReplacing(): boolean {
     return this.#isReplacing
   }
 
-  /** How often that has begun. */
+  /** The number of snapshot installations started so far. */
   get replacements(): number {
     return this.#replacements
   }
 
-  /** The listener must return at once, and not throw. Gives a function that ends it. */
+  /** The listener must neither block nor throw. Returns a function that unsubscribes. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => {
@@ -30,7 +30,7 @@ export class AppliedSignal {
     }
   }
 
-  /** As `listen`. What a snapshot brings is not told. */
+  /** Like `listen`, with the writes. Changes made by installing a snapshot are not reported. */
   follow(follower: WriteFollower): () => void {
     this.#followers.add(follower)
     return () => {
@@ -38,7 +38,7 @@ export class AppliedSignal {
     }
   }
 
-  /** `writes`: what has changed, unless all has. */
+  /** `writes` is empty if the whole state was replaced. */
   raise(writes: readonly KvOperation[] = NONE): void {
     if (writes.length > 0) for (const follower of this.#followers) follower(writes)
     for (const listener of this.#listeners) listener()

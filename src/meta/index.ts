@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The meta layer as roles see it.
+// Public interface of the meta layer.
 export { AppliedSignal } from './applied-signal.ts'
 export type { MetaGroupKind } from './codec/applied-codec.ts'
 export { isOfOneCluster, META_RANGE } from './codec/key.ts'

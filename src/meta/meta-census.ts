@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Counts what pairs of the store hold of the metadata, for a backup that says what is in it.
+// Counts sessions, users and other metadata objects in a stream of stored pairs, for a backup's summary.
 import type { KvPair } from '#base/port/kv'
 import { COUNTED_NAMES, countedAs } from './codec/key.ts'
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The metadata as pairs for a snapshot in an archive, and what a new cluster makes of them.
+// Exports the metadata for an archive snapshot, and adapts it when a new cluster is restored from one.
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { pagesOf } from '#base/collection/kv-pages'
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
@@ -16,14 +16,14 @@ export interface FirstGroups {
   readonly data: number
 }
 
-/** Pair with the first id of a Kafka producer that nobody has been given. */
+/** Key of the next unassigned Kafka producer id. */
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
-/** More than the lost cluster can have given since its snapshot. */
+/** More ids than the lost cluster can have assigned since its snapshot. */
 const PRODUCER_IDS_SKIPPED = 2 ** 32
 
 /**
- * All pairs of the metadata. The groups commit independently, so each kind is looked at after the kinds that refer to it: cursors name sessions, and both name logs of the
- * catalogue. `catchUp` resolves when the store has all that was committed to the groups in [from, to).
+ * Yields all metadata pairs. Groups commit independently, so each kind is captured after the kinds that refer to it: cursors refer to
+ * sessions, and both refer to logs. `catchUp` resolves when the groups in [from, to) have applied everything committed.
  */
 export async function* metaPairs(
   kv: Kv,
@@ -47,9 +47,9 @@ export async function* metaPairs(
   }
 }
 
-/** Goes through the pairs of a snapshot, for a node that is the only member of a new cluster. */
+/** Rewrites a snapshot's pairs for a node that is the only member of a new cluster. */
 export class RestoredMeta {
-  /** The index that the state of each group has come to. */
+  /** The applied index of each group. */
   readonly applied = new Map<number, number>()
   /** The logs of the catalogue. */
   readonly logs = new Map<number, { readonly storage: StorageType; readonly topic: string }>()
@@ -66,7 +66,7 @@ export class RestoredMeta {
     this.#producerIds = this.#keys.kvPair(PRODUCER_IDS)
   }
 
-  /** The pair as the new cluster has it; undefined for one that it does not have, or that is not of the metadata. */
+  /** Returns the pair to store, or undefined if it is not metadata or is specific to the old cluster. */
   take(pair: KvPair): KvPair | undefined {
     const { key, value } = pair
     if (key[0] !== META_RANGE.gte[0] || isOfOneCluster(key)) return undefined
@@ -77,20 +77,23 @@ export class RestoredMeta {
     return pair
   }
 
-  /** What the new cluster has besides. */
+  /** Additional pairs to store after the snapshot's own. */
   rest(): readonly KvPair[] {
     if (this.#hasProducerIds || !this.applied.has(this.#keys.group)) return []
     return [this.#skipProducerIds(encodePair({ createRevision: 1, modRevision: 1, version: 1, value: uint64Bytes(0) }))]
   }
 
-  /** Producers that still run have ids which the snapshot does not know. A second producer with such an id would have its messages taken for repetitions. */
+  /**
+   * Running producers may hold ids assigned after the snapshot. Reassigning one would make the new producer's records look like
+   * duplicates.
+   */
   #skipProducerIds(stored: Buffer): KvPair {
     this.#hasProducerIds = true
     const pair = decodePair(stored)
     return { key: this.#producerIds, value: encodePair({ ...pair, value: uint64Bytes(readUint64(pair.value, 0) + PRODUCER_IDS_SKIPPED) }) }
   }
 
-  /** A log of which the snapshot has nothing is begun by the founders that the catalogue names, and the old ones are gone. */
+  /** A log that is absent from the snapshot is bootstrapped by the voters in its catalogue entry, so this node replaces the old ones. */
   #catalogued({ key, value }: KvPair): KvPair {
     const log = decodeCatalogueLog(value)
     this.logs.set(log.id, catalogueLogOf(key))
@@ -101,7 +104,7 @@ export class RestoredMeta {
 
 /** An item of the cluster's key-value store that a restore reads or replaces. */
 export class RestoredItem {
-  /** In the old cluster. */
+  /** The value in the old cluster. */
   value: Buffer | undefined
   readonly #key: Buffer
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads ranges of the store page by page, so that no scan blocks the loop or fills the memory (D13).
+// Paged range scans, which neither block the event loop nor load a whole range into memory.
 import type { Kv, KvPair } from '#base/port/kv'
 import { type KeyRange, keyAfter } from './codec/key.ts'
 
 const PAGE_PAIRS = 500
 
-/** Calls `visit` for the pairs of a range in order, until it returns false. Pages are read one after the other: writes may come between them. */
+/** Visits the pairs in order until `visit` returns false. Not a consistent view: writes may occur between pages. */
 export async function scanRange(kv: Pick<Kv, 'scan'>, range: KeyRange, visit: (pair: KvPair) => boolean): Promise<void> {
   let gte = range.gte
   for (;;) {

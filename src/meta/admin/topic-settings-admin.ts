@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about settings of topics that are changed at run time.
+// Admin routes for topic settings that can be changed at run time.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,10 +9,10 @@ import { type ApiRoute, JSON_VALUE, route, withField } from '#contract/http/rout
 const NAME = z
   .string()
   .regex(/^[\w.-]{1,128}$/, 'expected 1 to 128 letters, digits, ".", "_" or "-"')
-  .describe('Names the settings for those who change them.')
+  .describe('A unique name for this entry.')
 
 const BODY = z.strictObject({
-  order: z.number().int().default(0).describe('Of several settings whose filter matches a topic the lowest decides alone.'),
+  order: z.number().int().default(0).describe('If several entries match a topic, only the one with the lowest order applies.'),
   settings: z
     .record(z.string(), JSON_VALUE)
     .describe('Keys and values of a [[topic]] table: {"filter": "sensors/#", "max_age": "1h", "max_bytes": "16MiB"}.')
@@ -29,7 +29,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
         method: 'get',
         path: '/topic-settings',
         tag: 'Topic settings',
-        summary: 'List settings of topics; those of the configuration file come after them',
+        summary: 'List topic settings, which take precedence over the configuration file',
         role: 'viewer',
         reply: z.object({ data: z.array(ENTRY) }),
       },
@@ -40,7 +40,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
         ...common,
         method: 'put',
         path: '/topic-settings/{name}',
-        summary: 'Set or change settings of topics',
+        summary: 'Create or update topic settings',
         role: 'operator',
         body: BODY,
         reply: ENTRY,
@@ -55,7 +55,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
         ...common,
         method: 'delete',
         path: '/topic-settings/{name}',
-        summary: 'Remove settings of topics',
+        summary: 'Delete topic settings',
         role: 'operator',
         failures: [ERROR_CODES.notFound],
       },

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of how far a group's state has come, and of which group it is.
+// Storage format of a group's identity, applied index and state hash.
 //
 //   applied := 2-u8 kind-u8 ordinal-u16 group-count-u16 index-u64 (0-u8 | 1-u8 hash-u32)
 //
-// Version 1 ended after the index. A state that was begun with it has no hash of its changes, and never gets one.
+// Version 1 ends after the index. State created in that version never gets a hash.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { FieldReader } from './field/field-reader.ts'
@@ -11,22 +11,22 @@ import { FieldWriter } from './field/field-writer.ts'
 
 const VERSION_UNHASHED = 1
 const VERSION = 2
-/** The place in the list is part of the format: append only. */
+/** The array index is stored: append only. */
 const KINDS = ['metadata', 'offset', 'data'] as const
 
 export type MetaGroupKind = (typeof KINDS)[number]
 
-/** Which group this is. Keys are hashed over the groups of a kind, so their number is fixed with the first entry. */
+/** Identifies a meta group. Keys are hashed across the groups of a kind, so the group count is fixed by the first entry. */
 export interface GroupIdentity {
   readonly kind: MetaGroupKind
-  /** From 0, among the groups of its kind. */
+  /** Zero-based index among the groups of the same kind. */
   readonly ordinal: number
   readonly groupCount: number
 }
 
 export interface Applied extends GroupIdentity {
   readonly index: number
-  /** Of all changes up to `index`; undefined when it is not known. */
+  /** Running hash of all changes up to `index`; undefined if unknown. */
   readonly hash: number | undefined
 }
 

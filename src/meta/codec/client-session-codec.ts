@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms of client sessions: how many there are, one session, and a reply that it keeps.
+// Storage format of Raft client sessions, their counters and their cached replies.
 //
 //   sessions := version-u8 opened-u64 count-u64
 //   session  := version-u8 last-use-ms-u64
@@ -10,9 +10,9 @@ import { FieldWriter } from './field/field-writer.ts'
 const VERSION = 1
 
 export interface ClientSessionCounts {
-  /** Ever: the number of the latest. */
+  /** The number of sessions ever opened, which is also the latest session id. */
   readonly opened: number
-  /** That have not ended. */
+  /** The number of open sessions. */
   readonly count: number
 }
 
@@ -22,7 +22,7 @@ export interface StoredClientSession {
 
 export interface KeptReply {
   readonly sequence: number
-  /** Of reply-codec. */
+  /** Encoded by `encodeReply`. */
   readonly reply: Buffer
 }
 
@@ -52,7 +52,7 @@ export const encodeKeptReply = ({ sequence, reply }: KeptReply): Buffer =>
   new FieldWriter(VERSION, 13 + reply.length).uint64(sequence).blob(reply).take()
 
 export function decodeKeptReply(bytes: Buffer): KeptReply {
-  const reader = new FieldReader(bytes, VERSION, 'a kept reply')
+  const reader = new FieldReader(bytes, VERSION, 'a cached reply')
   const kept = { sequence: reader.uint64(), reply: reader.blob() }
   reader.end()
   return kept

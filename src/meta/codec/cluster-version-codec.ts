@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of the cluster version.
+// Storage format of the cluster version.
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
 const VERSION = 1
-/** Of a cluster that was never raised. */
+/** The version of a cluster that has none stored. */
 export const CLUSTER_VERSION_FIRST = 1
 
 export const encodeClusterVersion = (version: number): Buffer => new FieldWriter(VERSION, 5).uint32(version).take()

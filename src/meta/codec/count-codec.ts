@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of a counter.
+// Storage format of a counter.
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
@@ -7,7 +7,7 @@ const VERSION = 1
 
 export const encodeCount = (count: number): Buffer => new FieldWriter(VERSION, 9).uint64(count).take()
 
-/** Zero when there is none yet. */
+/** An absent counter is zero. */
 export function decodeCount(bytes: Buffer | undefined): number {
   if (bytes === undefined) return 0
   const reader = new FieldReader(bytes, VERSION, 'a stored count')

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms of cursors, and of who may write them.
+// Storage format of session cursors and of the holder record that fences writes to them.
 import { readUint64 } from '#base/binary/bytes'
 import type { Cursor, InFlight, ReplayPlace } from '#contract/record/session'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
 const CURSOR_VERSION = 1
-/** The same, and behind each message in flight with the flag SHARED, the group that handed it out. Written only when there is one. */
+/** Adds the shared subscription's uid to each in-flight message flagged SHARED. Written only when needed. */
 const CURSOR_SHARED_VERSION = 2
-/** The same, and at the end the places of subscriptions that replay. Written only when there is one. */
+/** Also appends the positions of replaying subscriptions. Written only when needed. */
 const CURSOR_REPLAY_VERSION = 3
 const HOLDER_VERSION = 1
-/** Places in a stored holder. */
+/** Byte offsets in a holder record. */
 const HOLDER_AT = { epoch: 1, count: 9, logs: 13 } as const
 const IN_FLIGHT_BYTES = 15
 const QOS_MASK = 3
@@ -19,10 +19,10 @@ const RELEASED = 4
 const SHARED = 8
 const RETAINED = 16
 
-/** Who has the cursors of a session: writes with a lower epoch are late ones of an earlier owner. */
+/** The current owner of a session's cursors. Writes with a lower epoch come from a previous owner and are rejected. */
 export interface CursorHolder {
   readonly epoch: number
-  /** The logs that have a cursor, ascending: what to remove when the session ends. */
+  /** The logs that have a cursor, ascending. Used to delete the cursors when the session ends. */
   readonly logs: readonly number[]
 }
 
@@ -41,11 +41,11 @@ export function decodeHolder(bytes: Buffer): CursorHolder {
   return { epoch, logs }
 }
 
-/** The epoch of a stored holder, read without the logs, of which there may be many. */
+/** Reads the epoch without decoding the list of logs, which may be long. */
 export const epochOfHolder = (bytes: Buffer): number =>
   bytes[0] === HOLDER_VERSION ? readUint64(bytes, HOLDER_AT.epoch) : decodeHolder(bytes).epoch
 
-/** Whether a stored holder lists a log. Takes steps by the logarithm of how many it lists. */
+/** Binary search for a log in an encoded holder record. */
 export function holderLists(bytes: Buffer, log: number): boolean {
   let low = 0
   let high = bytes.readUInt32BE(HOLDER_AT.count)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms of a delayed message: a head, which is all that a start and a list read, and a body with the payload.
+// Storage format of a delayed message. Start-up and listings read only the head; the body holds the payload.
 import type { DelayedHead, DelayedKey, DelayedMessage } from '#contract/client/delayed-client'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 import { readAuthor, writeAuthor } from './session-codec.ts'
 
 const HEAD_VERSION = 1
-/** 1 had no author. */
+/** Version 1 has no author. */
 const BODY_VERSION = 2
 const KEY_VERSION = 1
 
@@ -52,7 +52,7 @@ export function decodeDelayedBody(bytes: Buffer): Omit<DelayedMessage, keyof Del
   return author === undefined ? body : { ...body, author }
 }
 
-/** What a receipt refers to. */
+/** Encodes the value of a QoS 2 receipt: the key of its message. */
 export const encodeDelayedKey = ({ dueMs, id }: DelayedKey): Buffer => new FieldWriter(KEY_VERSION, 17).uint64(dueMs).uint64(id).take()
 
 export function decodeDelayedKey(bytes: Buffer): DelayedKey {

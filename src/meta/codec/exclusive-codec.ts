@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of who has an exclusive filter.
+// Storage format of the owner of an exclusive subscription.
 import type { ExclusiveOwner } from '#contract/client/exclusive-client'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'

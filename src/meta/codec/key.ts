@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where each thing of a meta group lies in the key-value store.
+// Key layout of a meta group in the key-value store.
 //
 //   key      := 'm' group-u32 table-u8 suffix
 //   session  := tenant NUL client-id                       subscription := tenant NUL client-id NUL filter
@@ -11,8 +11,8 @@
 //   client-session := id-u64                               activity     := last-use-ms-u64 id-u64
 //   client-reply := id-u64 slot-u8                         log          := storage-u8 topic
 //
-// NUL occurs in no tenant, client id, topic or filter [MQTT-1.5.4-2], so the components need no escape, keys sort by component, and a topic
-// is next to its children: the topics that a literal prefix covers are one range.
+// Tenants, client ids, topics and filters never contain NUL [MQTT-1.5.4-2]. Components therefore need no escaping, keys sort by
+// component, and all topics under a literal prefix form one range.
 import { prefixEnd, readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -24,13 +24,12 @@ import type { KvSpan } from '#contract/client/kv-client'
 import { type SessionKey, SHARE_TENANT } from '#contract/record/session'
 import { storageNumber, storageOf } from './log-codec.ts'
 
-/** The tenant of everything that names none. */
 export const TENANT_DEFAULT = 'default'
 
 const LAYER = 0x6d
 /** All keys of the metadata. */
 export const META_RANGE: KvRange = { gte: Buffer.from([LAYER]), lt: Buffer.from([LAYER + 1]) }
-/** 'm' and the group: what the keys of a group have in common. */
+/** Length of the prefix shared by all keys of a group: 'm' and the group id. */
 export const GROUP_PREFIX_BYTES = 5
 const PREFIX_BYTES = 6
 
@@ -83,10 +82,10 @@ export class GroupKeys {
   readonly retainedBytes: Buffer
   readonly delayedCounter: Buffer
   readonly kvHead: Buffer
-  /** How many client sessions there are and were. */
+  /** The client session counters. */
   readonly clientSessions: Buffer
   readonly clusterVersion: Buffer
-  /** Above every id of an independent log that was ever given. */
+  /** Holds an id greater than that of every independent log ever created. */
   readonly nextLog: Buffer
 
   constructor(group: number) {
@@ -103,7 +102,7 @@ export class GroupKeys {
     this.nextLog = this.#key(TABLE.nextLog, 0)
   }
 
-  /** Everything the group has in the store. Its first key, when it has any, is `applied`. */
+  /** All keys of the group. `applied` sorts first. */
   all(): KeyRange {
     return rangeOf(this.#key(0, 0).subarray(0, GROUP_PREFIX_BYTES))
   }
@@ -116,12 +115,12 @@ export class GroupKeys {
     return rangeOf(this.#key(TABLE.session, 0))
   }
 
-  /** What every subscription of a session begins with. */
+  /** The key prefix of a session's subscriptions. */
   subscriptions(key: SessionKey): Buffer {
     return this.#textKey(TABLE.subscription, `${sessionText(key)}\0`)
   }
 
-  /** The subscriptions of all sessions after that one, in the order of sessions. */
+  /** The subscriptions of all sessions that sort after `key`. */
   subscriptionsAfter(key: SessionKey | undefined): KeyRange {
     const { gte, lt } = rangeOf(this.#key(TABLE.subscription, 0))
     return key === undefined ? { gte, lt } : { gte: rangeOf(this.subscriptions(key)).lt, lt }
@@ -135,12 +134,12 @@ export class GroupKeys {
     return this.#textKey(TABLE.retainedBody, retainedText(tenant, topic))
   }
 
-  /** The heads that can match a filter: those of its literal prefix and everything below, nothing else. */
+  /** The heads at or below the filter's literal prefix. */
   retainedHeads(tenant: string, filter: string): KeyRange {
     return this.#retained(TABLE.retainedHead, tenant, filter)
   }
 
-  /** The same of the bodies. */
+  /** The bodies at or below the filter's literal prefix. */
   retainedBodies(tenant: string, filter: string): KeyRange {
     return this.#retained(TABLE.retainedBody, tenant, filter)
   }
@@ -153,7 +152,7 @@ export class GroupKeys {
     return key
   }
 
-  /** What is due at or before `nowMs`. */
+  /** The expiry index entries due at or before `nowMs`. */
   retainedDues(nowMs: number): KeyRange {
     const lt = this.#key(TABLE.retainedDue, 8)
     writeUint64(lt, nowMs + 1, PREFIX_BYTES)
@@ -168,7 +167,7 @@ export class GroupKeys {
     return rangeOf(this.#key(TABLE.cursorHolder, 0))
   }
 
-  /** What every cursor of a session begins with. */
+  /** The key prefix of a session's cursors. */
   cursors(uid: number): Buffer {
     return this.#uidKey(TABLE.cursor, uid)
   }
@@ -189,12 +188,12 @@ export class GroupKeys {
     return Buffer.concat([this.delayedReceiptsOf(publisher), packetIdBytes(packetId)])
   }
 
-  /** The newest connection of a session that has stored something. */
+  /** Holds the latest session epoch in which the publisher stored a QoS 2 delayed message. */
   delayedEpoch(publisher: number): Buffer {
     return this.delayedReceipt({ publisher, packetId: EPOCH_ITEM })
   }
 
-  /** What every receipt of a session begins with. */
+  /** The key prefix of a session's receipts. */
   delayedReceiptsOf(uid: number): Buffer {
     return this.#uidKey(TABLE.delayedReceipt, uid)
   }
@@ -234,7 +233,7 @@ export class GroupKeys {
     return key
   }
 
-  /** From the one that was not used for longest. */
+  /** The index of client sessions, least recently used first. */
   clientActivities(): KeyRange {
     return rangeOf(this.#key(TABLE.clientActivity, 0))
   }
@@ -327,7 +326,7 @@ export class GroupKeys {
 /** The smallest key after `key`. */
 export const keyAfter = (key: Buffer): Buffer => Buffer.concat([key, Buffer.of(0)])
 
-/** The order of two keys of one table, in whichever groups they are. */
+/** Compares two keys of the same table, ignoring their groups. */
 export const compareSuffix = (a: Buffer, b: Buffer): number => a.compare(b, PREFIX_BYTES, b.length, PREFIX_BYTES, a.length)
 
 /** All keys that begin with `prefix`. */
@@ -381,7 +380,7 @@ export function logBytes(log: number): Buffer {
   return bytes
 }
 
-/** Stands among the receipts of a session, in place of a packet id: these begin with 1. */
+/** The packet id under which a session's epoch is stored among its receipts. Real packet ids start at 1. */
 export const EPOCH_ITEM = 0
 
 /** The last part of a receipt's key. */
@@ -398,7 +397,7 @@ export const receiptOf = (key: Buffer): DelayedReceipt => ({
   packetId: key.readUInt16BE(PREFIX_BYTES + 8),
 })
 
-/** The client's part of a pair's key. A view, no copy. */
+/** Returns the user key as a view into the stored key. */
 export const keyOfPair = (key: Buffer): Buffer => key.subarray(PREFIX_BYTES)
 
 export const revisionOfEvents = (key: Buffer): number => readUint64(key, PREFIX_BYTES)
@@ -408,7 +407,7 @@ export const activityOf = (key: Buffer): { readonly lastUseMs: number; readonly 
   id: readUint64(key, PREFIX_BYTES + 8),
 })
 
-/** Of `node` and of `member`. */
+/** Accepts keys of the `node` and `member` tables. */
 export const nodeOfKey = (key: Buffer): number => key.readUInt32BE(PREFIX_BYTES)
 
 export const catalogueLogOf = (key: Buffer): { readonly storage: StorageType; readonly topic: string } => ({
@@ -418,22 +417,25 @@ export const catalogueLogOf = (key: Buffer): { readonly storage: StorageType; re
 
 export const filterOfExclusive = (key: Buffer): string => key.toString('utf8', key.indexOf(0, PREFIX_BYTES) + 1)
 
-/** What a thing with a name is hashed by. */
+/** The bytes that are hashed to select the group for a name. */
 export const placementBytes = (tenant: string, name: string): Buffer => Buffer.from(`${tenant}\0${name}`)
 
-/** Rejects what would break the key format. Throws invalid. */
+/** Throws `invalid` if the name would break the key format. */
 export function checkName(name: string, what: string): void {
-  if (name.includes('\0')) throw new PlatformError(ERROR_CODES.invalid, `the ${what} contains U+0000, which no name may`)
+  if (name.includes('\0')) throw new PlatformError(ERROR_CODES.invalid, `the ${what} contains U+0000, which is not allowed`)
 }
 
 const sessionText = (key: SessionKey): string => `${key.tenant}\0${key.clientId}`
 
 const retainedText = (tenant: string, topic: string): string => `${tenant}\0${topic.replaceAll('/', '\0')}`
 
-/** Pairs that say how the ids of records begin, and the names of objects in archives: a cluster that is made of a backup gives other records the same positions. */
+/**
+ * Keys that hold the prefixes of record ids and archive object names. A cluster restored from a backup reuses log positions for
+ * different records, so it needs new prefixes.
+ */
 const OF_ONE_CLUSTER = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
 
-/** Whether a key holds what a cluster made of a backup must not have: where the nodes of the old one are reached, and what was drawn for it. */
+/** Whether a restore must omit the key: the old cluster's node addresses and generated identifiers. */
 export function isOfOneCluster(key: Buffer): boolean {
   if (key[0] !== LAYER) return false
   const table = key[PREFIX_BYTES - 1]
@@ -452,7 +454,7 @@ const COUNTED: ReadonlyMap<number, string> = new Map([
   [TABLE.retainedHead, 'retainedMessages'],
   [TABLE.delayedHead, 'delayedMessages'],
 ])
-/** Of pairs of the cluster's key-value store, by how their keys begin. */
+/** Categories of key-value entries, by key prefix. */
 const COUNTED_PAIRS: readonly (readonly [string, string])[] = [
   ['table/mqtt-users/', 'users'],
   ['table/mqtt-rules/', 'rules'],
@@ -460,15 +462,15 @@ const COUNTED_PAIRS: readonly (readonly [string, string])[] = [
   ['table/operators/', 'operators'],
 ]
 
-/** What people count by the name under which they look for it. */
+/** The categories of objects that are counted for operators. */
 export const COUNTED_NAMES: readonly string[] = [...COUNTED.values(), ...COUNTED_PAIRS.map(([, name]) => name)]
 
-/** Which of these a key belongs to; undefined for all that is no thing of its own. */
+/** The category that a key counts towards, if any. */
 export function countedAs(key: Buffer): string | undefined {
   if (key[0] !== LAYER) return undefined
   const table = key[PREFIX_BYTES - 1] as number
   const begins = (text: string): boolean => key.toString('utf8', PREFIX_BYTES, PREFIX_BYTES + text.length) === text
   if (table === TABLE.kvPair) return COUNTED_PAIRS.find(([prefix]) => begins(prefix))?.[1]
-  // Shared groups have sessions as clients do.
+  // Shared subscriptions are stored as sessions, but are not counted.
   return begins(`${SHARE_TENANT}\0`) ? undefined : COUNTED.get(table)
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms of the key-value table: its head, its pairs, and the events of a revision.
+// Storage format of the key-value table: its head record, its entries and the events of each revision.
 //
 //   head   := version-u8 revision-u64 block-bytes-u32 count-u32 (first-revision-u64)*
 //   pair   := version-u8 create-revision-u64 mod-revision-u64 version-u64 value
@@ -12,13 +12,13 @@ const VERSION = 1
 const KIND = { put: 1, delete: 2 } as const
 const NO_VALUE = Buffer.alloc(0)
 
-/** How far the table has come, and what is left of its history. */
+/** The table's current revision and the extent of its retained history. */
 export interface KvHead {
-  /** Of the last change; 0 before the first. */
+  /** Revision of the last change; 0 before the first. */
   readonly revision: number
-  /** Of events, in the last block. */
+  /** Size of the events in the newest block. */
   readonly blockBytes: number
-  /** The first revision of each block of events that is kept, the oldest first. */
+  /** The first revision of each retained block of events, oldest first. */
   readonly blocks: readonly number[]
 }
 
@@ -47,7 +47,7 @@ export function decodeKvHead(bytes: Buffer | undefined): KvHead {
   return { revision, blockBytes, blocks }
 }
 
-/** The first revision whose events are kept, or will be. */
+/** The oldest revision that a watch can start from. */
 export const firstRevisionOf = ({ revision, blocks }: KvHead): number => blocks[0] ?? revision + 1
 
 export const encodePair = ({ createRevision, modRevision, version, value }: StoredPair): Buffer =>
@@ -63,12 +63,12 @@ export function decodePair(bytes: Buffer): StoredPair {
 
 export const itemOf = (key: Buffer, bytes: Buffer): KvItem => ({ key, ...decodePair(bytes) })
 
-/** A change as its transaction makes it. */
+/** A change to one key. */
 export interface StoredEvent {
   readonly key: Buffer
   /** Undefined for a delete. */
   readonly pair: StoredPair | undefined
-  /** The bytes of the pair before. */
+  /** The encoded previous entry. */
   readonly previous: Buffer | undefined
 }
 
@@ -82,7 +82,7 @@ export function encodeEvents(events: readonly StoredEvent[]): Buffer {
   return writer.take()
 }
 
-/** All events of a revision, with what was before. Keys and values are views into `bytes`. */
+/** Decodes a revision's events with their previous values. Keys and values are views into `bytes`. */
 export function decodeEvents(revision: number, bytes: Buffer): readonly KvEvent[] {
   const reader = new FieldReader(bytes, VERSION, 'the events of a revision')
   const events: KvEvent[] = []

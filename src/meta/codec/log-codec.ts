@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of an independent log. Storage type and topic are in its key.
+// Storage format of an independent log's catalogue entry. The storage type and topic are in the key.
 //
-//   log         := 1-u8 id-u32 created-at-ms-u64                      by a node on its own
+//   log         := 1-u8 id-u32 created-at-ms-u64                      on a standalone node
 //                | 2-u8 id-u32 created-at-ms-u64 replication          in a cluster
 //   replication := replicas-u8 voters learners
 //   voters, learners := count-u8 node-u32*

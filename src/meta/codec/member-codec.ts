@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of a member of the cluster: where it is reached.
+// Storage format of a cluster member's address.
 //
 //   member := 1-u8 address-text
 import { FieldReader } from './field/field-reader.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored form of a node.
+// Storage format of a node's registration.
 //
 //   node := 2-u8 boot-epoch-u64 registered-at-ms-u64 program-version-u32
 //
-// Version 1 ended before the program version, which was 1.
+// Version 1 has no program version field and implies program version 1.
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
@@ -13,7 +13,7 @@ const VERSION = 2
 export interface StoredNode {
   readonly bootEpoch: number
   readonly registeredAtMs: number
-  /** The highest cluster version that the node's program knows. */
+  /** The highest cluster version that the node supports. */
   readonly programVersion: number
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Any reply of a machine as bytes, so that it can be given again. Replies are plain values: objects and arrays of numbers, texts and bytes.
+// Serializes a state machine reply so that a retried command gets the same result. Replies must be plain data.
 //
 //   reply := version-u8 value
 //   value := 'undefined'-u8 | 'false'-u8 | 'true'-u8 | 'integer'-u8 u64 | 'text'-u8 text | 'bytes'-u8 blob
@@ -20,7 +20,7 @@ export function encodeReply(reply: unknown): Buffer {
   return writer.take()
 }
 
-/** Equal to what was encoded. Bytes are views into `bytes`. */
+/** Buffers in the result are views into `bytes`. */
 export function decodeReply(bytes: Buffer): unknown {
   const reader = new FieldReader(bytes, VERSION, 'a stored reply')
   const reply = readValue(reader)
@@ -39,7 +39,7 @@ function writeValue(writer: FieldWriter, value: unknown): void {
     for (const item of value) writeValue(writer, item)
   } else {
     assert(typeof value === 'object' && value !== null, 'a reply is made of plain values')
-    // The order of names is that of the code that made the object, which need not be the same on all replicas.
+    // Property order depends on the code that built the object, which may differ between replicas.
     const entries = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
     writer.uint8(TAG.object).uint32(entries.length)
     for (const [name, item] of entries) writeValue(writer.text(name), item)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms of a retained message: a head of fixed size, which is all that filtering and ordering read, and a body with the payload.
+// Storage format of a retained message. Filtering and ordering read only the fixed-size head; the body holds the payload.
 import type { RetainedValue, RetainedWrite } from '#contract/client/meta-client'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
@@ -14,9 +14,9 @@ export interface RetainedHead {
   readonly appendTimeMs: number
   /** A tombstone: keeps the position so that an older value does not come back. */
   readonly removed: boolean
-  /** When there is something to collect: the message expires, the tombstone may go. 0 for never. */
+  /** When the message expires or the tombstone may be deleted; 0 for never. */
   readonly dueMs: number
-  /** Of the body; 0 for a tombstone. */
+  /** Size of the body; 0 for a tombstone. */
   readonly sizeBytes: number
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms of a session, its will and its subscriptions.
+// Storage format of an MQTT session, its will message and its subscriptions.
 import { reusing } from '#contract/record/positions'
 import type {
   BrokerIdentity,
@@ -14,17 +14,16 @@ import type {
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
-/** Written when it is enough: replicas of earlier programs write the same. */
+/** The lowest sufficient version is written, so that replicas running earlier releases store identical bytes. */
 const SESSION_VERSION = 1
-/** The same, and whose it is. */
+/** Adds the session's user. */
 const SESSION_OWN_VERSION = 2
-/** The same, whether it is anybody's, and the will that is owed. */
+/** Adds an optional user and a previous connection's pending will message. */
 const SESSION_OWED_VERSION = 3
-/** 1 had no author. */
+/** Version 1 has no author. */
 const WILL_VERSION = 2
-/** Written when it is enough. */
 const SUBSCRIPTION_VERSION = 1
-/** The same, with the flag REPLAY. */
+/** Adds the REPLAY flag. Written only when the flag is set. */
 const SUBSCRIPTION_REPLAY_VERSION = 2
 const NO_LOCAL = 1
 const RETAIN_AS_PUBLISHED = 2
@@ -32,14 +31,14 @@ const REPLAY = 16
 const EXCLUSIVE = 4
 const RETAINED_OWED = 8
 
-/** A session without its key. One that has ended stays as long as its will waits: it has no owner and `expirySeconds` is 0. */
+/** A session without its key. An ended session remains, with no owner and `expirySeconds` 0, while its will message is pending. */
 export interface StoredSession {
   readonly uid: number
   readonly epoch: number
   readonly owner: BrokerIdentity | undefined
   readonly expirySeconds: ExpirySeconds
   readonly disconnectedAtMs: number
-  /** Whether it may have subscriptions: false when it never had any. */
+  /** False if the session has never had a subscription, which saves a scan. */
   readonly subscribed: boolean
   /** Encoded; opaque to the state machine. */
   readonly will: Buffer | undefined
@@ -47,7 +46,7 @@ export interface StoredSession {
   readonly owed?: StoredOwedWill | undefined
 }
 
-/** `OwedWill` with its will encoded. */
+/** A previous connection's will message that has yet to be published. */
 export interface StoredOwedWill {
   readonly uid: number
   readonly epoch: number
@@ -87,10 +86,9 @@ export function decodeSession(bytes: Buffer): StoredSession {
 const versionOf = ([version]: Buffer): number =>
   version === SESSION_OWED_VERSION || version === SESSION_OWN_VERSION ? version : SESSION_VERSION
 
-/** The uid alone, for scans over all sessions. */
+/** Decodes only the uid, for scans over all sessions. */
 export const uidOfSession = (bytes: Buffer): number => new FieldReader(bytes, versionOf(bytes), 'a stored session').uint64()
 
-/** The session as callers see it. */
 export function sessionOf(key: SessionKey, stored: StoredSession): Session {
   const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, owed } = stored
   const will = stored.will === undefined ? undefined : decodeWill(stored.will)
@@ -163,12 +161,12 @@ export function readAuthor(reader: FieldReader): WillAuthor {
   return { address, source, userName: reader.flag() ? reader.text() : undefined }
 }
 
-/** Who vouched for a user name, by its stored number. Earlier programs take the last for the one before, which they treat alike. */
+/** Authentication sources by stored number. Earlier releases read 'outside' as 'certificate' and treat both alike. */
 const SOURCES: readonly WillAuthor['source'][] = ['users', 'certificate', 'outside']
 
 const readSource = (reader: FieldReader): WillAuthor['source'] => SOURCES[reader.uint8()] ?? 'outside'
 
-/** The filter is in the value, too: the key is not taken apart. */
+/** The value repeats the filter, so that readers need not parse the key. */
 export function encodeSubscription(subscription: Subscription): Buffer {
   const flags =
     (subscription.noLocal ? NO_LOCAL : 0) |
@@ -186,7 +184,7 @@ export function encodeSubscription(subscription: Subscription): Buffer {
   return writer.take()
 }
 
-/** `before`: the subscription that was read before this one; they share what is equal. */
+/** `before` is the previously decoded subscription. Equal start positions are shared with it to save memory. */
 export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscription {
   const version = bytes[0] === SUBSCRIPTION_REPLAY_VERSION ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION
   const reader = new FieldReader(bytes, version, 'a stored subscription')
@@ -206,5 +204,5 @@ export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscr
   return { ...subscription, ...owed, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
 }
 
-/** Each group that gives out uids has residues of its own, so that they are unique over all. `opening`: the epoch with which the session begins. */
+/** Derives a uid from a session's first epoch. Each group has its own residue modulo `groupCount`, so uids are unique cluster-wide. */
 export const uidOfOpening = (opening: number, ordinal: number, groupCount: number): number => (opening - 1) * groupCount + ordinal + 1

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands of client sessions (R54): opening one, and any other command done in one, which is done once however often it is proposed.
+// Commands of Raft client sessions: open a session, or wrap another command so that retries apply it only once.
 //
 //   open       := version-u8 now-ms-u64
 //   in-session := version-u8 session-u64 sequence-u64 now-ms-u64 type-u8 body
@@ -22,10 +22,10 @@ export interface InClientSessionCommand {
   readonly inner: RawCommand
 }
 
-/** 'expired': the session has ended. 'superseded': a later command has taken the place of this one's reply. Either way nothing is done now. */
+/** 'expired': the session has ended. 'superseded': a later command overwrote the cached reply. Neither applies the command. */
 export type InSessionReply<Reply> = { readonly kind: 'done'; readonly reply: Reply } | { readonly kind: 'expired' | 'superseded' }
 
-/** The reply is the number of the session. */
+/** The reply is the session id. */
 export const openClientSession = (nowMs: number): Command<number> => ({
   type: COMMAND.openClientSession,
   body: new FieldWriter(VERSION, 9).uint64(nowMs).take(),

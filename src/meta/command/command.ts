@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a meta group replicates: entries of commands.
+// Format of a meta group's Raft entries. Each entry is a batch of commands.
 //
 //   entry := version-u8 count-u16 (type-u8 length-u32 body)*
 //   body  := version-u8 fields
@@ -8,7 +8,7 @@ import { FieldWriter } from '../codec/field/field-writer.ts'
 
 const ENTRY_VERSION = 1
 
-/** Numbers are part of the format: append only. A number that a program does not know stops it (R55). */
+/** The numbers are stored: append only. A node that encounters an unknown type stops instead of skipping the command. */
 export const COMMAND = {
   openSession: 1,
   closeSession: 2,
@@ -48,7 +48,7 @@ export interface RawCommand {
 
 /** An encoded command, whose application gives a `Reply`. */
 export interface Command<Reply> extends RawCommand {
-  /** The type of the command that this one carries, if it does: whoever applies this one must know that one too. */
+  /** The type of the wrapped command, if any. The cluster version must permit both types. */
   readonly innerType?: number
   /** Never set: it ties the type of the reply to the command. */
   readonly reply?: Reply

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on cursors, with their bytes and their replies.
+// Encoding and reply types of the cursor commands.
 import { assert } from '#base/assert'
 import type { Cursor } from '#contract/record/session'
 import { encodeCursor } from '../codec/cursor-codec.ts'
@@ -9,7 +9,7 @@ import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1
 
-/** The cursors of one session, to be saved by its owner of that epoch. */
+/** A session's cursors, with the epoch of the owner that saves them. */
 export interface CursorSave {
   readonly uid: number
   readonly epoch: number
@@ -38,13 +38,13 @@ export interface ForgetCommand {
 
 export type CursorCommand = ClaimCommand | SaveCommand | ForgetCommand
 
-/** From now on only saves of this epoch or a higher one count; the reply is the cursors as they stand, encoded. */
+/** Fences saves from lower epochs. The reply is the session's encoded cursors. */
 export const claimCursors = (uid: number, epoch: number): Command<readonly Buffer[]> => ({
   type: COMMAND.claimCursors,
   body: new FieldWriter(VERSION).uint64(uid).uint64(epoch).take(),
 })
 
-/** The reply names the sessions that were not saved: a higher epoch has them. Undefined when all were. */
+/** The reply lists the uids whose saves were fenced by a higher epoch, or is undefined if there are none. */
 export function saveCursors(saves: readonly CursorSave[]): Command<readonly number[] | undefined> {
   const writer = new FieldWriter(VERSION).uint32(saves.length)
   for (const { uid, epoch, cursors } of saves) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on delayed messages, with their bytes and their replies.
+// Encoding and reply types of the delayed message commands.
 import { assert } from '#base/assert'
 import type { DelayedKey, DelayedMessage, DelayedReceipt } from '#contract/client/delayed-client'
 import { encodeDelayedBody, encodeDelayedHead } from '../codec/delayed-codec.ts'
@@ -13,7 +13,7 @@ export interface PutCommand {
   readonly kind: 'put'
   readonly dueMs: number
   readonly receipt: DelayedReceipt | undefined
-  /** Of the connection that stores it; 0 when it is not compared. */
+  /** The publisher's session epoch; 0 disables fencing. */
   readonly epoch: number
   /** Encoded; opaque to the state machine. */
   readonly head: Buffer
@@ -44,7 +44,7 @@ export function putDelayed(message: DelayedMessage, dueMs: number, packetId: num
   return { type: COMMAND.putDelayed, body: writer.blob(head).blob(body).take() }
 }
 
-/** As above, for QoS 2: refused with undefined when the publisher has stored something under a later epoch. */
+/** The QoS 2 form of `putDelayed`. The reply is undefined if the publisher has already stored a message under a later epoch. */
 export function putDelayedOnce(message: DelayedMessage, dueMs: number, packetId: number, epoch: number): Command<DelayedKey | undefined> {
   const [head, body] = [encodeDelayedHead(message), encodeDelayedBody(message)]
   const writer = writeReceipt(new FieldWriter(VERSION, 64 + head.length + body.length).uint64(dueMs), {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on exclusive filters, with their bytes and their replies.
+// Encoding and reply types of the exclusive subscription commands.
 import { assert } from '#base/assert'
 import type { ExclusiveClaim, ExclusiveOwner } from '#contract/client/exclusive-client'
 import { FieldReader } from '../codec/field/field-reader.ts'
@@ -12,7 +12,7 @@ export interface ClaimExclusiveCommand {
   readonly kind: 'claim'
   readonly filter: string
   readonly owner: ExclusiveOwner
-  /** A session that is known to have ended: it may be replaced. UID_NONE for none. */
+  /** A session that is known to have ended and may be displaced, or UID_NONE. */
   readonly endedUid: number
 }
 
@@ -28,7 +28,7 @@ export type ExclusiveCommand = ClaimExclusiveCommand | ReleaseExclusiveCommand
 
 export interface ClaimExclusiveReply {
   readonly claim: ExclusiveClaim
-  /** Who has it, when it is held by another. */
+  /** The current owner, if another session holds the filter. */
   readonly holder: ExclusiveOwner | undefined
 }
 

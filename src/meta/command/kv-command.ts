@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The command on the key-value table, with its bytes and its reply. Every write is a transaction: a put is one with one action and no compare.
+// Encoding and validation of key-value transactions. Every write is a transaction: a put has one action and no comparison.
 //
 //   transaction := version-u8 compares actions actions
 //   compares    := count-u16 (kind-u8 key (revision-u64 | value))*
@@ -23,7 +23,7 @@ const VERSION = 1
 const COMPARE = { revision: 1, value: 2 } as const
 const ACTION = { get: 1, put: 2, delete: 3, deleteSpan: 4 } as const
 
-/** 'tooLarge': it would have touched more than the limits allow, and changed nothing. */
+/** 'tooLarge': the transaction would have exceeded the limits and changed nothing. */
 export type KvReply = ({ readonly kind: 'done' } & KvTransactionReply) | { readonly kind: 'tooLarge' }
 
 export function transactKv({ compares, success, failure }: KvTransaction): Command<KvReply> {
@@ -54,33 +54,33 @@ export function decodeKvCommand(body: Buffer): KvTransaction {
   return transaction
 }
 
-/** Rejects what is above the limits or ambiguous. Throws invalid or tooLarge. */
+/** Throws `tooLarge` if the transaction exceeds a limit and `invalid` if it is ambiguous. */
 export function checkTransaction({ compares, success, failure }: KvTransaction): void {
   if (compares.length + success.length + failure.length > KV_LIMITS.transactionPartsMax)
-    throw tooLarge(`a transaction has at most ${KV_LIMITS.transactionPartsMax} compares and actions`)
+    throw tooLarge(`a transaction may have at most ${KV_LIMITS.transactionPartsMax} compares and actions`)
   let bytes = 0
   for (const compare of compares) bytes += checkKey(compare.key) + (compare.kind === 'value' ? compare.value.length : 0)
   for (const branch of [success, failure]) {
     if (branch.filter(({ kind }) => kind === 'deleteSpan').length > KV_LIMITS.deleteSpansMax)
-      throw tooLarge(`a transaction deletes at most ${KV_LIMITS.deleteSpansMax} spans`)
+      throw tooLarge(`a transaction may delete at most ${KV_LIMITS.deleteSpansMax} spans`)
     for (const action of branch) bytes += checkAction(action)
     checkDisjoint(branch)
   }
-  if (bytes > KV_LIMITS.transactionBytesMax) throw tooLarge(`a transaction has at most ${KV_LIMITS.transactionBytesMax} bytes`)
+  if (bytes > KV_LIMITS.transactionBytesMax) throw tooLarge(`a transaction may have at most ${KV_LIMITS.transactionBytesMax} bytes`)
 }
 
-/** Throws invalid or tooLarge; gives the bytes of the key. */
+/** Returns the key's size. Throws `invalid` or `tooLarge`. */
 export function checkKey(key: Buffer): number {
-  if (key.length === 0) throw new PlatformError(ERROR_CODES.invalid, 'a key has at least one byte')
-  if (key.length > KV_LIMITS.keyBytesMax) throw tooLarge(`a key has at most ${KV_LIMITS.keyBytesMax} bytes`)
+  if (key.length === 0) throw new PlatformError(ERROR_CODES.invalid, 'a key must not be empty')
+  if (key.length > KV_LIMITS.keyBytesMax) throw tooLarge(`a key may have at most ${KV_LIMITS.keyBytesMax} bytes`)
   return key.length
 }
 
-/** Throws invalid or tooLarge; gives the bytes of the ends. */
+/** Returns the combined size of the bounds. Throws `invalid` or `tooLarge`. */
 export function checkSpan({ gte, lt }: KvSpan): number {
   const bytes = gte.length + (lt?.length ?? 0)
-  if (Math.max(gte.length, lt?.length ?? 0) > KV_LIMITS.keyBytesMax) throw tooLarge(`a key has at most ${KV_LIMITS.keyBytesMax} bytes`)
-  if (lt !== undefined && gte.compare(lt) > 0) throw new PlatformError(ERROR_CODES.invalid, 'a span begins before it ends')
+  if (Math.max(gte.length, lt?.length ?? 0) > KV_LIMITS.keyBytesMax) throw tooLarge(`a key may have at most ${KV_LIMITS.keyBytesMax} bytes`)
+  if (lt !== undefined && gte.compare(lt) > 0) throw new PlatformError(ERROR_CODES.invalid, 'the start of a span must not be after its end')
   return bytes
 }
 
@@ -88,11 +88,11 @@ function checkAction(action: KvAction): number {
   if (action.kind === 'deleteSpan') return checkSpan(action.span)
   const bytes = checkKey(action.key)
   if (action.kind !== 'put') return bytes
-  if (action.value.length > KV_LIMITS.valueBytesMax) throw tooLarge(`a value has at most ${KV_LIMITS.valueBytesMax} bytes`)
+  if (action.value.length > KV_LIMITS.valueBytesMax) throw tooLarge(`a value may have at most ${KV_LIMITS.valueBytesMax} bytes`)
   return bytes + action.value.length
 }
 
-/** What one branch writes does not overlap: all of it happens at one revision, so there is no order in which it could. */
+/** The writes of a branch must not overlap: they share one revision, so no order is defined between them. */
 function checkDisjoint(branch: readonly KvAction[]): void {
   const written: { readonly gte: Buffer; readonly lt: Buffer | undefined }[] = []
   for (const action of branch) {
@@ -103,7 +103,7 @@ function checkDisjoint(branch: readonly KvAction[]): void {
   for (let at = 1; at < written.length; at++) {
     const [before, after] = [written[at - 1] as KvSpan, written[at] as KvSpan]
     if (before.lt === undefined || before.lt.compare(after.gte) > 0)
-      throw new PlatformError(ERROR_CODES.invalid, 'a transaction writes a key only once: put it into one action')
+      throw new PlatformError(ERROR_CODES.invalid, 'a transaction must not write the same key twice')
   }
 }
 

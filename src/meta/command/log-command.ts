@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on the catalogue of independent logs, with their bytes and their replies.
+// Encoding and reply types of the commands on the catalogue of independent logs.
 //
 //   create := 1-u8 id-u32 storage-u8 topic now-ms-u64
 //   remove := 1-u8 id-u32 storage-u8 topic
-//   enter  := 1-u8 first-id-u32 storage-u8 topic now-ms-u64 replication         the number is given when it is applied
+//   enter  := 1-u8 first-id-u32 storage-u8 topic now-ms-u64 replication         the id is assigned on apply
 import type { CataloguedLog, LogCreation, LogEntry } from '#contract/client/cluster/log-catalogue'
 import { FieldReader } from '../codec/field/field-reader.ts'
 import { FieldWriter } from '../codec/field/field-writer.ts'
@@ -36,7 +36,7 @@ export const removeLog = ({ id, storage, topic }: CataloguedLog): Command<undefi
   body: new FieldWriter(VERSION).uint32(id).uint8(storageNumber(storage)).text(topic).take(),
 })
 
-/** Gives the id of the log that the topic has. */
+/** Creates the topic's log unless it exists. The reply is the log's id. */
 export const enterLog = ({ firstId, storage, topic, createdAtMs, replication }: LogEntry): Command<number> => ({
   type: COMMAND.enterLog,
   body: writeReplication(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on the addresses of members, with their bytes. They have no reply.
+// Encoding of the commands that set and remove member addresses.
 //
 //   set    := 1-u8 node-u32 address-text
 //   remove := 1-u8 node-u32
@@ -11,7 +11,7 @@ const VERSION = 1
 
 export interface MemberCommand {
   readonly node: number
-  /** Undefined: it is a member no more. */
+  /** Undefined removes the member. */
   readonly address: string | undefined
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on nodes and on the version of the cluster, with their bytes and their replies.
+// Encoding and reply types of the commands that register a node and raise the cluster version.
 //
 //   register := 2-u8 node-u32 now-ms-u64 program-version-u32        (version 1: without the program version, which was 1)
 //   raise    := 1-u8 version-u32 count-u16 (node-u32)*
@@ -32,13 +32,13 @@ export interface RegisterReply {
   readonly clusterVersion: number
 }
 
-/** Announces what the program of this life of the node knows (R55). */
+/** Starts a new incarnation of the node and announces the highest cluster version that it supports. */
 export const registerNode = (node: number, nowMs: number, programVersion: number): Command<RegisterReply> => ({
   type: COMMAND.registerNode,
   body: new FieldWriter(REGISTER_VERSION).uint32(node).uint64(nowMs).uint32(programVersion).take(),
 })
 
-/** The reply is the cluster version afterwards: raised only if each of the members has announced that it knows the new one. */
+/** Takes effect only if every member has announced support for `version`. The reply is the resulting cluster version. */
 export function raiseClusterVersion(version: number, members: readonly number[]): Command<number> {
   const writer = new FieldWriter(RAISE_VERSION).uint32(version).uint16(members.length)
   for (const node of members) writer.uint32(node)

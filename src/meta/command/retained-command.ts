@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on the retained view, with their bytes and their replies.
+// Encoding and reply types of the retained message commands.
 import { assert } from '#base/assert'
 import type { RetainedWrite } from '#contract/client/meta-client'
 import { FieldReader } from '../codec/field/field-reader.ts'
@@ -23,13 +23,13 @@ export interface EncodedWrite {
   readonly position: number
   readonly appendTimeMs: number
   readonly isRepeated: boolean
-  /** Of the message, ms since 1970; 0 for none. */
+  /** The message's expiry time in ms since 1970; 0 for none. */
   readonly expiryMs: number
   /** Encoded; undefined removes the value. */
   readonly body: Buffer | undefined
 }
 
-/** Drops what was found to be due, unless it has been written again since. */
+/** Deletes expired messages and tombstones, except those rewritten since the scan that found them. */
 export interface CollectCommand {
   readonly kind: 'collect'
   readonly nowMs: number
@@ -38,7 +38,7 @@ export interface CollectCommand {
 
 export type RetainedCommand = RetainCommand | CollectCommand
 
-/** What the group has of retained messages, afterwards. */
+/** The group's retained message totals after the command. */
 export interface RetainedReply {
   readonly count: number
   readonly bytes: number

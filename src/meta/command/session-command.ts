@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands on sessions, with their bytes and their replies.
+// Encoding and reply types of the MQTT session commands.
 
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
@@ -12,7 +12,7 @@ import { encodeSubscription, encodeWill, readOwner, readUser, type StoredSession
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1
-/** No session has it. */
+/** A uid that is never assigned. */
 export const UID_NONE = 0
 
 export interface OpenCommand {
@@ -23,7 +23,7 @@ export interface OpenCommand {
   readonly expirySeconds: ExpirySeconds
   readonly nowMs: number
   readonly will: Buffer | undefined
-  /** Undefined when it does not matter whose it is: groups, and programs that did not know users. */
+  /** Undefined skips the check of the session's user: for shared subscriptions and for commands from earlier releases. */
   readonly claim: SessionClaim | undefined
 }
 
@@ -74,7 +74,7 @@ export interface OpenReply {
   readonly subscriptions: readonly Buffer[]
 }
 
-/** `ended`: the session that is no more, as it was before; undefined when it goes on. */
+/** `ended` is the session's last state if the command ended it. */
 export type CloseReply = { readonly kind: 'done'; readonly ended: StoredSession | undefined } | { readonly kind: 'fenced' }
 export type WriteReply = { readonly kind: 'done' } | { readonly kind: 'fenced' }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The calls by which brokers say that they live.
+// Wire format of heartbeats and of the probe for a peer's contact with the metadata leader.
 //
-//   beat    := version-u8 boot-u64         answer := version-u8                 to the leader of the metadata; who calls is known
-//   contact := version-u8                  answer := version-u8 reached-u8      whether the asked node reaches the metadata
+//   beat    := version-u8 boot-u64         reply := version-u8                 sent to the metadata leader
+//   contact := version-u8                  reply := version-u8 reached-u8      whether the peer reaches the metadata leader
 import { FieldReader } from '../codec/field/field-reader.ts'
 import { FieldWriter } from '../codec/field/field-writer.ts'
 
@@ -14,7 +14,7 @@ const VERSION = 1
 export const encodeBeat = (boot: number): Buffer => new FieldWriter(VERSION).uint64(boot).take()
 
 export function decodeBeat(bytes: Buffer): number {
-  const reader = new FieldReader(bytes, VERSION, 'a sign of life')
+  const reader = new FieldReader(bytes, VERSION, 'a heartbeat')
   const boot = reader.uint64()
   reader.end()
   return boot
@@ -25,7 +25,7 @@ export const EMPTY_MESSAGE: Buffer = new FieldWriter(VERSION).take()
 export const encodeContact = (reached: boolean): Buffer => new FieldWriter(VERSION).flag(reached).take()
 
 export function decodeContact(bytes: Buffer): boolean {
-  const reader = new FieldReader(bytes, VERSION, 'an answer about the metadata')
+  const reader = new FieldReader(bytes, VERSION, 'a contact probe reply')
   const reached = reader.flag()
   reader.end()
   return reached

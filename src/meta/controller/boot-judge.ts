@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides on the node that leads the metadata which brokers are dead: whoever was silent for six seconds. Nobody is judged by what a node could not have heard: in its first six seconds
-// as leader, and after it was held up itself.
+// Runs on the metadata leader and fences brokers that have sent no heartbeat for six seconds. The timeout restarts when this node
+// becomes leader or recovers from a stall, because it could not have received heartbeats before.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -8,18 +8,16 @@ import type { Logger } from '#base/port/logger'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { FencedBoots } from './fenced-boots.ts'
 
-/** A broker that was not heard for so long is dead. */
 const SILENCE_MS_MAX = 6_000
-/** Between two turns of judging. One that comes later than twice this was held up. */
+/** A gap of more than two intervals between ticks means that this process was stalled. */
 export const JUDGE_INTERVAL_MS = 1_000
 
-/** The group of the metadata, as this node sees it. */
+/** This node's view of the root metadata group. */
 export interface MetadataView {
-  /** Whether this node leads it. */
   leads(): boolean
-  /** Resolves when a majority has confirmed the leader. */
+  /** Resolves when a quorum has confirmed the leader. */
   confirm(): Promise<void>
-  /** The latest life of each node that has ever registered. */
+  /** The latest incarnation of every node that has ever registered. */
   lives(): Promise<readonly BrokerIdentity[]>
 }
 
@@ -34,7 +32,7 @@ export class BootJudge {
   readonly #metadata: MetadataView
   readonly #fenced: Pick<FencedBoots, 'covers' | 'add'>
   readonly #heard = new Map<number, Heard>()
-  /** Since when it could hear everybody. */
+  /** Start of the current period of leadership without a stall. */
   #listensSinceMs = 0
   #lastTurnMs = Number.NEGATIVE_INFINITY
   #isJudging = false
@@ -46,15 +44,15 @@ export class BootJudge {
     this.#fenced = fenced
   }
 
-  /** A broker says that it lives. Rejects with notLeader on any other node than the leader; when it resolves, a majority has the metadata. */
+  /** Records a heartbeat and resolves once a quorum has confirmed this leader. Rejects with `notLeader` on other nodes. */
   async hear({ node, bootEpoch }: BrokerIdentity): Promise<void> {
-    if (!this.#metadata.leads()) throw new PlatformError(ERROR_CODES.notLeader, 'this node does not lead the metadata; ask the leader')
+    if (!this.#metadata.leads()) throw new PlatformError(ERROR_CODES.notLeader, 'this node is not the metadata leader')
     const known = this.#heard.get(node)
     if (known === undefined || known.bootEpoch <= bootEpoch) this.#heard.set(node, { bootEpoch, atMs: this.#clock.monotonic() })
     await this.#metadata.confirm()
   }
 
-  /** One turn, each second, whether or not the one before is over. */
+  /** Called every second, even if the previous call is still running. */
   async judge(): Promise<void> {
     const nowMs = this.#clock.monotonic()
     const wasHeldUp = nowMs - this.#lastTurnMs > 2 * JUDGE_INTERVAL_MS
@@ -70,7 +68,7 @@ export class BootJudge {
       await this.#fenceDead(nowMs)
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#logger.log('debug', 'dead brokers are judged again in a second', { reason: error.message })
+      this.#logger.log('debug', 'cannot fence dead brokers; retrying in a second', { reason: error.message })
     } finally {
       this.#isJudging = false
     }
@@ -84,7 +82,7 @@ export class BootJudge {
     for (const life of dead) await this.#fenced.add(life)
   }
 
-  /** Of a node, the latest life that is over and not fenced yet. */
+  /** Returns the node's latest incarnation that is dead but not yet fenced, if any. */
   #deadOf(life: BrokerIdentity, nowMs: number): readonly BrokerIdentity[] {
     if (this.#fenced.covers(life)) return []
     const { node, bootEpoch } = life
@@ -93,14 +91,14 @@ export class BootJudge {
     this.#heard.set(node, heard)
     const silentMs = nowMs - Math.max(heard.atMs, this.#listensSinceMs)
     if (silentMs >= SILENCE_MS_MAX) {
-      this.#logger.log('warn', 'a broker was not heard any more: others close its sessions', {
+      this.#logger.log('warn', 'broker heartbeat timed out: fencing it and closing its sessions', {
         node,
         boot: bootEpoch,
         silent_ms: Math.round(silentMs),
       })
       return [life]
     }
-    // Whoever has registered anew has ended its earlier lives.
+    // A new registration implies that all earlier incarnations have ended.
     const before = { node, bootEpoch: bootEpoch - 1 }
     return this.#fenced.covers(before) ? [] : [before]
   }

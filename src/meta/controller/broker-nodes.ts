@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes without data come and go by themselves: they are let in when they ask, follow all groups of the metadata without a vote, and are let go when they say so, or were dead for a minute.
-// A node registers and sends heartbeats only once it has caught up, which can take much longer. Until then, answering a probe counts as liveness.
-// Logs have the members that the metadata has.
+// Manages the membership of stateless brokers. They are admitted on request, join every meta group as learners, and are removed when
+// they leave or have been dead for a minute. Log groups copy their membership from the metadata.
+//
+// A broker registers and sends heartbeats only once it has caught up, which can take much longer than a minute. Until then, answering
+// a probe counts as liveness.
 import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
@@ -12,28 +14,27 @@ import type { ClusterTable, ClusterTables } from '#contract/client/cluster/clust
 import type { BrokerIdentity } from '#contract/record/session'
 import type { ConfChange, RaftGroup } from '#raft'
 
-/** For one that was just let in, so that it is soon a member. */
+/** Short, so that a newly admitted broker becomes a learner quickly. */
 const ROUND_MS = 250
-/** A dead node stays for so long: it may only have been out of reach. */
+/** Grace period before a dead broker is removed, in case it was only partitioned. */
 const DEAD_MS_MAX = 60_000
 /** Pause between probes of nodes without a live incarnation. */
 const PROBE_MS = 5_000
-/** So many ids of nodes that are gone are remembered: whoever lets one in may not have heard of the last ones yet, and must not give their ids again. */
+/** Tombstones to keep. An admitting node may lag behind the latest admissions and must not reuse their ids. */
 const GONE_MAX = 100
 
 export interface AdmittedNode {
   readonly address: string
-  /** Only its id is still of use: none is given twice. */
+  /** Marks a tombstone, which prevents reuse of the id. */
   readonly isGone?: boolean
 }
 
-/** What is known of nodes that have started. */
+/** The latest incarnations of the registered nodes. */
 export interface NodeLives {
   lives(): Promise<readonly BrokerIdentity[]>
   isFenced(life: BrokerIdentity): boolean
 }
 
-/** Where nodes are reached. */
 export interface NodeAddresses {
   setAddress(node: NodeId, address: string): Promise<void>
   removeAddress(node: NodeId): Promise<void>
@@ -50,7 +51,7 @@ export class BrokerNodes implements Component {
   readonly #addresses: NodeAddresses
   readonly #lives: NodeLives
   readonly #probe: Probe
-  /** The first one is that of the metadata: whoever leads it judges who is dead. */
+  /** The first group is the root metadata group, whose leader removes dead brokers. */
   readonly #groups: readonly Pick<RaftGroup, 'leads' | 'status' | 'changeMembers'>[]
   /** For each node without a live incarnation: when that was noticed, or when the node last answered a probe. */
   #deadSinceMs = new Map<NodeId, number>()
@@ -60,7 +61,7 @@ export class BrokerNodes implements Component {
   #isLeaving = false
   #followed: Promise<void> | undefined
 
-  /** `leavesAlone`: nobody else tells the cluster when this node, which has no data, has ended. */
+  /** `removesSelf` is false if a supervisor reports this broker's exit to the cluster instead. */
   constructor(
     ports: Pick<Ports, 'clock' | 'logger'>,
     self: NodeId,
@@ -89,12 +90,12 @@ export class BrokerNodes implements Component {
     this.#probes.start()
   }
 
-  /** This node has taken leave of the others, so that it is in no group is as it should be. */
+  /** True once this node has started to leave, so that its removal from the groups is expected. */
   get isLeaving(): boolean {
     return this.#isLeaving
   }
 
-  /** A node without data leaves for good. */
+  /** A stateless broker leaves the cluster permanently when it stops. */
   async stop(): Promise<void> {
     this.#rounds.stop()
     this.#probes.stop()
@@ -104,22 +105,22 @@ export class BrokerNodes implements Component {
     try {
       await this.dismiss(this.#self)
     } catch (error) {
-      // The others notice that it is gone.
+      // The leader will remove this broker after the grace period.
       if (!isPlatformError(error)) throw error
-      this.#ports.logger.log('info', 'could not take leave of the cluster', { reason: messageOf(error) })
+      this.#ports.logger.log('info', 'could not leave the cluster', { reason: messageOf(error) })
     }
   }
 
-  /** Lets a node in that is reached at this address. Resolves with its id, which nobody had before; it becomes a member within moments. */
+  /** Admits the broker at `address` and resolves with a new node id. The broker joins the groups in the next round. */
   async admit(address: string): Promise<NodeId> {
-    // A node may be asked before it has started.
+    // Requests can arrive before `start`.
     await this.#known()
     for (;;) {
       const known = [...this.#table.entries.keys()].map(Number)
       const node = brokerIdAfter(Math.max(BROKER_NODES_FROM, ...known))
       if (!(await this.#table.add(String(node), { address }))) continue
       await this.#addresses.setAddress(node, address)
-      this.#ports.logger.log('info', 'a node that serves clients joins', { node, address })
+      this.#ports.logger.log('info', 'broker joined the cluster', { node, address })
       return node
     }
   }
@@ -129,12 +130,12 @@ export class BrokerNodes implements Component {
     if (entry === undefined || entry.isGone === true) return
     await this.#table.put(String(node), { address: entry.address, isGone: true })
     await this.#addresses.removeAddress(node)
-    this.#ports.logger.log('info', 'a node that served clients has left', { node, address: entry.address })
+    this.#ports.logger.log('info', 'broker left the cluster', { node, address: entry.address })
     const gone = [...this.#table.entries].filter(([, { isGone }]) => isGone === true).map(([name]) => Number(name))
     for (const old of gone.sort((a, b) => b - a).slice(GONE_MAX)) await this.#table.remove(String(old))
   }
 
-  /** Resolves when the table has what there is. */
+  /** Resolves when the table is loaded. */
   #known(): Promise<void> {
     this.#followed ??= this.#table
       .follow(() => undefined)
@@ -159,7 +160,7 @@ export class BrokerNodes implements Component {
       ...conf.learners.filter((node) => isBrokerNode(node) && !present.includes(node)).map((node) => ({ kind: 'remove' as const, node })),
     ]
     if (change.length === 0) return
-    await this.#unlessPassing(() => group.changeMembers(change), `the members of group ${id} stay for now`)
+    await this.#unlessPassing(() => group.changeMembers(change), `cannot change the members of group ${id} yet`)
   }
 
   async #letGoOfDead(present: readonly NodeId[]): Promise<void> {
@@ -169,7 +170,7 @@ export class BrokerNodes implements Component {
     const dead = present.filter((node) => !isAlive(node))
     this.#deadSinceMs = new Map(dead.map((node) => [node, this.#deadSinceMs.get(node) ?? nowMs]))
     for (const [node, sinceMs] of this.#deadSinceMs)
-      if (nowMs - sinceMs >= DEAD_MS_MAX) await this.#unlessPassing(() => this.dismiss(node), `node ${node} is dead, and stays for now`)
+      if (nowMs - sinceMs >= DEAD_MS_MAX) await this.#unlessPassing(() => this.dismiss(node), `cannot remove dead node ${node} yet`)
   }
 
   async #probeAll(): Promise<void> {
@@ -184,7 +185,7 @@ export class BrokerNodes implements Component {
     try {
       await work()
     } catch (error) {
-      // Another change is under way, or another node leads by now: the next round looks again.
+      // Another membership change is in flight or leadership has moved. The next round retries.
       if (!isPlatformError(error)) throw error
       this.#ports.logger.log('debug', otherwise, { reason: messageOf(error) })
     }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The clock of a node of a cluster. Its time of day is that of the machine, unless the other nodes say that this is wrong: one clock that is a day ahead must not end the sessions of all, nor
-// stamp messages so that they are never deleted. A step counts only once others confirm it.
+// A clock that uses the machine's wall time unless it is far from the cluster's agreed time. One clock that is a day ahead must not
+// expire everyone's sessions or give messages timestamps that escape retention. A clock step takes effect once other nodes confirm it.
 import type { Clock, Timer } from '#base/port/clock'
 
-/** What clocks may differ by: nothing that is stored is judged by less. */
+/** The tolerated clock skew. No stored state depends on closer agreement. */
 export const DIFFERENCE_MS_MAX = 10_000
 
 interface Agreement {
   readonly timeMs: number
-  /** When that was, by the monotonic clock. */
+  /** The monotonic time of the agreement. */
   readonly atMs: number
 }
 
@@ -22,19 +22,19 @@ export class ClusterClock implements Clock {
     this.lone = machine.lone
   }
 
-  /** The time of day of the machine, right or wrong. */
+  /** The machine's uncorrected wall time. */
   get machineTime(): number {
     return this.#machine.realtime()
   }
 
-  /** By how much the machine is ahead of the others; 0 while that does not matter. */
+  /** How far the machine is ahead of the agreed time; 0 within the tolerated skew. */
   get errorMs(): number {
     if (this.#agreement === undefined) return 0
     const aheadMs = this.#machine.realtime() - this.#agreedTime(this.#agreement)
     return Math.abs(aheadMs) > DIFFERENCE_MS_MAX ? aheadMs : 0
   }
 
-  /** The nodes have agreed that it is this time now. */
+  /** Records the cluster's current agreed time. */
   agree(timeMs: number): void {
     this.#agreement = { timeMs, atMs: this.#machine.monotonic() }
   }

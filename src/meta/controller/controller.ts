@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The part of every node that knows which brokers live: says so of its own, judges the others while it leads the metadata, and tells its broker what was decided.
+// Tracks broker liveness on every node: sends heartbeats, runs the failure detector while this node leads the metadata, and notifies
+// the local broker of fencing and isolation.
 import type { Component } from '#base/component'
 import { errorOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
@@ -19,11 +20,11 @@ const LOST = 'this node does not reach the metadata: clients that connect are re
 const NO_QUORUM = 'this node reaches no quorum of the meta nodes: clients are disconnected and refused until it does'
 const FOUND = 'this node reaches the metadata again'
 
-/** How this node is known to the cluster. */
+/** This node's registration with the cluster. */
 export interface Registration {
-  /** The life that was begun last. */
+  /** The current incarnation. */
   readonly life: BrokerIdentity
-  /** Begins another one. */
+  /** Starts a new incarnation. */
   register(): Promise<BrokerIdentity>
 }
 
@@ -104,7 +105,7 @@ export class Controller implements Component, ClusterStanding {
     return this.#registration.life
   }
 
-  /** The clients of a node that belongs to the cluster no more go to the others before it ends. */
+  /** A node that was removed from the cluster disconnects its clients before it exits, so that they move to other nodes. */
   setRemoved(isRemoved: boolean): void {
     this.#isRemoved = isRemoved
     if (isRemoved) this.#tellCutOff()
@@ -114,7 +115,7 @@ export class Controller implements Component, ClusterStanding {
     return this.#registration.register()
   }
 
-  /** The process of another node has ended, as whoever started it knows: its life is over at once. */
+  /** Fences a node immediately because its supervisor saw the process exit. */
   async end(node: number): Promise<void> {
     const life = (await this.#view.lives()).find((known) => known.node === node)
     if (life !== undefined) await this.#fenced.add(life)
@@ -124,7 +125,7 @@ export class Controller implements Component, ClusterStanding {
     return this.#fenced.covers(life)
   }
 
-  /** The boot epoch of the latest life of a node that is fenced; 0 for none. */
+  /** The boot epoch of the node's latest fenced incarnation; 0 for none. */
   lastFenced(node: number): number {
     return this.#fenced.lastOf(node)
   }

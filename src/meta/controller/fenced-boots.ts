@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// The lives of brokers that are over, as a table of the cluster. Entries are only ever added, each under a name of its own: two nodes that write at the same time cannot undo each other's.
+// The cluster table of fenced broker incarnations. Each incarnation has its own key, so concurrent writers cannot undo a fence.
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { BrokerIdentity } from '#contract/record/session'
 
 export class FencedBoots {
   readonly #table: ClusterTable<BrokerIdentity>
-  /** The highest fenced boot of each node: those before it are fenced with it. */
+  /** The highest fenced boot epoch of each node. Lower epochs are implicitly fenced. */
   readonly #highest = new Map<number, number>()
 
   constructor(tables: ClusterTables) {
     this.#table = tables.table('fenced', readLife)
   }
 
-  /** Resolves when this node knows what is fenced. `onChange` is called whenever more is. */
+  /** Resolves when the table is loaded. Calls `onChange` whenever another incarnation is fenced. */
   async follow(onChange: () => void): Promise<void> {
     await this.#table.follow((changed) => {
       let more = false
@@ -30,12 +30,12 @@ export class FencedBoots {
     return bootEpoch <= this.lastOf(node)
   }
 
-  /** 0 when no life of the node is fenced. */
+  /** The node's highest fenced boot epoch; 0 for none. */
   lastOf(node: number): number {
     return this.#highest.get(node) ?? 0
   }
 
-  /** Resolves when it is committed. */
+  /** Resolves when the fence is committed. */
   async add(life: BrokerIdentity): Promise<void> {
     await this.#table.add(nameOf(life), { node: life.node, bootEpoch: life.bootEpoch })
     const implied = [...this.#table.entries.values()].filter(({ node, bootEpoch }) => node === life.node && bootEpoch < life.bootEpoch)

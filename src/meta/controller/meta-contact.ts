@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells the leader of the metadata each second that the broker of this node lives, and knows by the answers whether the metadata can be reached. When it cannot, asks the others whether they reach it.
+// Sends a heartbeat to the metadata leader every second and tracks whether the leader is reachable. If it is not, peers can be probed
+// to distinguish a partition of this node from a cluster-wide outage.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -9,14 +10,13 @@ import type { BrokerIdentity } from '#contract/record/session'
 import { ALIVE_METHOD, ALIVE_SERVICE, decodeContact, EMPTY_MESSAGE, encodeBeat } from './alive-wire.ts'
 import { type BootJudge, JUDGE_INTERVAL_MS } from './boot-judge.ts'
 
-/** So long without an answer, and the metadata counts as lost: a second before others may take this broker for dead. */
+/** Contact counts as lost after this long without a reply, one second before the leader may fence this broker. */
 const LOST_MS = 5_000
-/** A call that takes longer has failed. */
 const CALL_MS = 1_000
 
 export interface ContactView {
   readonly self: NodeId
-  /** The node that leads the metadata, as far as it is known here; 0 for none. */
+  /** The metadata leader; 0 if unknown. */
   leader(): NodeId
   others(): readonly NodeId[]
 }
@@ -26,7 +26,7 @@ export class MetaContact {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #view: ContactView
   readonly #judge: Pick<BootJudge, 'hear'>
-  /** When the first call of those began that have failed without a success in between. */
+  /** When the current run of failed heartbeats started. */
   #failingSinceMs: number | undefined
   #isCalling = false
   #unansweredTurns = 0
@@ -43,12 +43,12 @@ export class MetaContact {
     return this.#failingSinceMs !== undefined && this.#clock.monotonic() - this.#failingSinceMs >= LOST_MS
   }
 
-  /** Whether the last call has been answered. */
+  /** Whether the last heartbeat succeeded. */
   get isSound(): boolean {
     return this.#failingSinceMs === undefined
   }
 
-  /** Turns since the last answered call. Turns that this process began late do not count: its own stall says nothing about the network. */
+  /** Ticks since the last successful heartbeat. Late ticks do not count: a local stall says nothing about the network. */
   get unansweredTurns(): number {
     return this.#unansweredTurns
   }
@@ -58,7 +58,7 @@ export class MetaContact {
     return this.isLost && this.#unansweredTurns * JUDGE_INTERVAL_MS >= LOST_MS
   }
 
-  /** One turn, each second, whether or not the one before is over. */
+  /** Called every second, even if the previous call is still running. */
   async beat(life: BrokerIdentity): Promise<void> {
     const beganMs = this.#clock.monotonic()
     if (beganMs - this.#lastTurnMs <= 2 * JUDGE_INTERVAL_MS) this.#unansweredTurns++
@@ -93,7 +93,7 @@ export class MetaContact {
 
   async #tell(life: BrokerIdentity): Promise<void> {
     const leader = this.#view.leader()
-    if (leader === 0) throw new PlatformError(ERROR_CODES.notLeader, 'no leader of the metadata is known')
+    if (leader === 0) throw new PlatformError(ERROR_CODES.notLeader, 'the metadata leader is unknown')
     if (leader === this.#view.self) await this.#judge.hear(life)
     else await this.#client.unary(leader, `${ALIVE_SERVICE}/${ALIVE_METHOD.beat}`, encodeBeat(life.bootEpoch), CALL_MS)
   }

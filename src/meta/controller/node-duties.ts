@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who is to keep which log, and to lead it. Each node says what it is there for, and when its disk is full. An operator may have a node drained, and one that was away for long counts as drained
-// until it is back.
+// Decides which nodes replicate and lead each log. Every node reports its roles and whether its disk is full. A node can be drained by
+// an operator, and is drained automatically during a long outage.
 import { hasLogs, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
@@ -12,18 +12,18 @@ import { type ConfState, type GroupMembers, type GroupPlaces, inTurn, type Leade
 import type { NodeLives } from './broker-nodes.ts'
 
 const ROUND_MS = 1_000
-/** So many nodes have all messages of each log, however few of them vote. */
+/** The minimum number of full replicas per log, regardless of the number of voters. */
 const WHOLE_MIN = 3
 
 export interface NodeDuty {
   readonly roles: readonly string[]
-  /** It should lead nothing. */
+  /** The disk is nearly full, so the node should not lead any group. */
   readonly isFull?: boolean
-  /** It has all messages of all logs. */
+  /** The node keeps a full replica of every log. */
   readonly keepsAll?: boolean
 }
 
-/** 'operator': until the operator says otherwise. 'away': until the node is back. */
+/** Why a node is drained. 'operator' lasts until the operator undoes it; 'away' lasts until the node is online again. */
 export interface Draining {
   readonly by: 'operator' | 'away'
 }
@@ -44,11 +44,11 @@ export interface DutiesView {
   readonly roles: readonly string[]
   readonly isFull: () => boolean
   readonly keepsAll: boolean
-  /** Of the metadata. */
+  /** The membership of the root metadata group. */
   readonly conf: () => ConfState
-  /** Whether this node leads the metadata, and so judges who is away. */
+  /** Whether this node is the metadata leader, which drains offline nodes. */
   readonly leads: () => boolean
-  /** How long a node may be away. */
+  /** How long a node may be offline before it is drained. */
   readonly replaceAfterMs: () => number
 }
 
@@ -59,7 +59,7 @@ export class NodeDuties implements Component, LeaderPlaces {
   readonly #lives: NodeLives
   readonly #duties: ClusterTable<NodeDuty>
   readonly #drained: ClusterTable<Draining>
-  /** Since when nodes count as dead here. */
+  /** When this node first saw each member fenced. */
   #deadSinceMs: ReadonlyMap<NodeId, number> = new Map()
   #isLoaded = false
   readonly #rounds: Rounds
@@ -100,26 +100,25 @@ export class NodeDuties implements Component, LeaderPlaces {
     return `the logs are under-replicated, with ${engines} of ${WHOLE_MIN} engines: add nodes with the role "engine"`
   }
 
-  /** Nodes whose work goes to others, and why. */
   get drained(): ReadonlyMap<NodeId, Draining> {
     return new Map([...this.#drained.entries].map(([name, draining]) => [Number(name), draining]))
   }
 
-  /** Resolves when it is committed: votes and leaders go to other nodes from then on, as far as there are any. */
+  /** Resolves on commit. Votes and leadership then move to other nodes where possible. */
   async drain(node: NodeId): Promise<void> {
     await this.#drained.put(String(node), { by: 'operator' })
-    this.#ports.logger.log('info', 'a node is drained: others take over its votes and what it leads', { node, by: 'operator' })
+    this.#ports.logger.log('info', 'draining node: moving its votes and leadership to other nodes', { node, by: 'operator' })
   }
 
   async undrain(node: NodeId): Promise<void> {
-    if (await this.#drained.remove(String(node))) this.#ports.logger.log('info', 'a node takes part in the logs again', { node })
+    if (await this.#drained.remove(String(node))) this.#ports.logger.log('info', 'node is no longer drained', { node })
   }
 
   mayLead(node: NodeId): boolean {
     return !this.#isDrained(node) && this.#duties.entries.get(String(node))?.isFull !== true
   }
 
-  /** Members that keep messages and have said that their disk is nearly full, but for those that are away for long. */
+  /** Engines that report a nearly full disk, excluding those drained for being offline. */
   fullEngines(): readonly NodeId[] {
     const { voters, learners } = this.#view.conf()
     const isFull = (name: string): boolean =>
@@ -154,13 +153,13 @@ export class NodeDuties implements Component, LeaderPlaces {
     return [...(this.#places(id)?.candidates ?? []), ...inTurn(conf.voters, id)]
   }
 
-  /** Who is to have the group of a log in which so many are to vote. Undefined while the members of the metadata change, or are not known. */
+  /** The target placement of a log group. Undefined while the metadata membership is unknown or changing. */
   placesOf(group: number, votesMax: number): GroupPlaces | undefined {
     const places = this.#places(group)
     if (places === undefined) return undefined
     const { candidates, followers, engines } = places
     const staying = candidates.filter((node) => !this.#isDrained(node))
-    // One that is to vote soon gets its part at once.
+    // Future voters become full replicas immediately.
     const wholeMin = Math.max(votesMax, WHOLE_MIN)
     const wanted = new Set([...candidates.slice(0, wholeMin), ...engines.slice(0, wholeMin)])
     const keepers = engines.filter((node) => wanted.has(node) || this.#duties.entries.get(String(node))?.keepsAll === true)
@@ -199,7 +198,7 @@ export class NodeDuties implements Component, LeaderPlaces {
     return this.rolesOf(node).includes(role)
   }
 
-  /** A node that has not told its roles yet, or is of a version that does not, has all. */
+  /** A node that has not reported its roles, such as one running an earlier release, is assumed to have all of them. */
   rolesOf(node: NodeId): readonly string[] {
     if (isBrokerNode(node)) return ['broker']
     return this.#duties.entries.get(String(node))?.roles ?? ALL_ROLES
@@ -211,7 +210,7 @@ export class NodeDuties implements Component, LeaderPlaces {
       await this.#judgeAway()
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#ports.logger.log('debug', 'what nodes are there for can not be written down at the moment', { reason: messageOf(error) })
+      this.#ports.logger.log('debug', 'cannot update node roles and drain status yet', { reason: messageOf(error) })
     }
   }
 
@@ -237,7 +236,7 @@ export class NodeDuties implements Component, LeaderPlaces {
     for (const [node, sinceMs] of this.#deadSinceMs) {
       if (nowMs - sinceMs < this.#view.replaceAfterMs() || this.#drained.entries.has(String(node))) continue
       await this.#drained.add(String(node), { by: 'away' })
-      this.#ports.logger.log('warn', 'a node was away for so long that others take over its votes', { node })
+      this.#ports.logger.log('warn', 'node has been offline too long: moving its votes to other nodes', { node })
     }
     for (const [name, { by }] of [...this.#drained.entries])
       if (by === 'away' && !dead.includes(Number(name))) await this.undrain(Number(name))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells a node without a quorum from one that only waits for an election or a slow leader: there, a quorum of the voters still answers (D-081).
+// Distinguishes a lost quorum from an election or a slow leader, during which a quorum of the voters still responds (D-081).
 import { isPlatformError } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
@@ -19,7 +19,7 @@ export interface QuorumView {
 export class QuorumWatch {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #view: QuorumView
-  /** Turns since a quorum was last heard. */
+  /** Ticks since a quorum last responded. */
   #silentTurns = 0
 
   constructor(client: Pick<RpcClient, 'unary'>, view: QuorumView) {
@@ -31,7 +31,7 @@ export class QuorumWatch {
     return this.#silentTurns >= SILENT_TURNS_MAX
   }
 
-  /** Called once a second, with the turns since the leader last confirmed a quorum. Polls the voters once a beat has been missed. */
+  /** Called every second with the ticks since the leader last confirmed a quorum. Polls the voters after a missed heartbeat. */
   async turn(unansweredTurns: number): Promise<void> {
     this.#silentTurns = Math.min(this.#silentTurns + 1, unansweredTurns)
     if (unansweredTurns <= 1) return

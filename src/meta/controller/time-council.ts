@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds out the time of day that the nodes of a cluster agree on: each tells its own to the leader of the metadata, which answers with the one in the middle.
+// Agrees on the cluster's wall time: every node reports its clock to the metadata leader, which replies with the median.
 //
-//   time := version-u8 milliseconds-u64      answer := the same; notReady while the leader has not heard enough nodes
+//   time := version-u8 milliseconds-u64      reply := time, or notReady while the leader has too few samples
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -19,21 +19,20 @@ const METHOD = 'agree'
 const VERSION = 1
 const INTERVAL_MS = 2_000
 const CALL_MS = 1_000
-/** A node that starts waits so long for the time of the others, and goes on with its own. */
+/** How long a starting node waits for the cluster time before it falls back to its own clock. */
 const START_MS_MAX = 2_000
 const START_INTERVAL_MS = 50
-/** What a node said longer ago tells nothing. */
 const HEARD_MS_MAX = 3 * INTERVAL_MS
 
 export interface CouncilView {
   readonly self: NodeId
-  /** The node that leads the metadata, as far as it is known here; 0 for none. */
+  /** The metadata leader; 0 if unknown. */
   leader(): NodeId
   others(): readonly NodeId[]
 }
 
 interface Told {
-  /** Of the time that a node has told, minus the monotonic clock of this node then: it holds when the time of this machine is set. */
+  /** The reported time minus the local monotonic time, which stays valid if the local wall clock is stepped. */
   readonly offsetMs: number
   readonly atMs: number
 }
@@ -44,9 +43,9 @@ export class TimeCouncil implements Component {
   readonly #logger: Logger
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #view: CouncilView
-  /** By node, while this one leads. */
+  /** The latest sample from each node. Collected by the leader. */
   readonly #told = new Map<NodeId, Told>()
-  /** Since when others have told theirs without a longer break. */
+  /** Start of the current uninterrupted run of samples. */
   #hearsSinceMs = 0
   #timer: Timer | undefined
   #isStopped = false
@@ -65,13 +64,13 @@ export class TimeCouncil implements Component {
     const agree = async (request: Buffer, { nodeId }: { readonly nodeId: NodeId }): Promise<Buffer> => {
       this.#hear(nodeId, decode(request))
       const timeMs = this.#middle()
-      if (timeMs === undefined) throw new PlatformError(ERROR_CODES.notReady, 'too few nodes have told their time; ask again')
+      if (timeMs === undefined) throw new PlatformError(ERROR_CODES.notReady, 'too few nodes have reported their time; retry')
       return encode(timeMs)
     }
     rpc.server.register(SERVICE, { unary: new Map([[METHOD, agree]]), serverStream: new Map() })
   }
 
-  /** Sessions that ended while this node was away are judged by its clock as soon as it has started. */
+  /** Waits for the cluster time, because the node expires sessions by its clock as soon as it has started. */
   async start(): Promise<void> {
     const giveUpAtMs = this.#clock.monotonic() + START_MS_MAX
     while (!(await this.#ask()) && this.#clock.monotonic() < giveUpAtMs && !this.#isStopped) await sleep(this.#clock, START_INTERVAL_MS)
@@ -97,7 +96,7 @@ export class TimeCouncil implements Component {
     this.#timer = this.#clock.after(INTERVAL_MS, () => void this.#ask().then(() => this.#askLater()))
   }
 
-  /** False when there is no answer. */
+  /** Returns false if no agreed time is available. */
   async #ask(): Promise<boolean> {
     const leader = this.#view.leader()
     if (leader === 0) return false
@@ -125,7 +124,7 @@ export class TimeCouncil implements Component {
     this.#told.set(node, { offsetMs: timeMs - nowMs, atMs: nowMs })
   }
 
-  /** The time in the middle of those that a majority has told. Of two it is the earlier one, which ends nothing. */
+  /** The median time, once a majority has reported. An even count takes the earlier value, which expires nothing prematurely. */
   #middle(): number | undefined {
     const others = this.#view.others()
     const sinceMs = this.#clock.monotonic() - HEARD_MS_MAX
@@ -133,7 +132,7 @@ export class TimeCouncil implements Component {
     const ownMs = this.#clock.machineTime - this.#clock.monotonic()
     const differences = [0, ...known.map(({ offsetMs }) => offsetMs - ownMs)].sort((a, b) => a - b)
     if (differences.length * 2 <= others.length + 1) return undefined
-    // A node that is wrong may be the first one to tell its time to a new leader: then the others are waited for.
+    // A node with a wrong clock may be the first to report to a new leader. If the samples disagree, wait for the rest.
     const isEarly = known.length < others.length && this.#clock.monotonic() - this.#hearsSinceMs < HEARD_MS_MAX
     if (isEarly && (differences.at(-1) as number) - (differences[0] as number) > DIFFERENCE_MS_MAX) return undefined
     return this.#clock.machineTime + (differences[(differences.length - 1) >> 1] as number)

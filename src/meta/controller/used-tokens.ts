@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Join tokens that nodes have used, until their time is over: each is good for one node, whichever member it asks.
+// Records used join tokens until they expire, so that each token admits only one node across the whole cluster.
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,7 +9,7 @@ import type { ClaimedToken, JoinClaims } from '#contract/client/cluster/join-cla
 
 type Use = Omit<ClaimedToken, 'id'>
 
-const ADVICE = 'robustmq ctl cluster token makes another one'
+const ADVICE = 'create a new one with robustmq ctl cluster token'
 
 export class UsedTokens implements Component, JoinClaims {
   readonly name = 'join tokens'
@@ -32,7 +32,7 @@ export class UsedTokens implements Component, JoinClaims {
   async claim({ id, endsMs, by }: ClaimedToken): Promise<void> {
     if (!this.#isStarted) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting')
     const nowMs = this.#clock.realtime()
-    if (endsMs <= nowMs) throw refused('the time of the join token is over')
+    if (endsMs <= nowMs) throw refused('the join token has expired')
     for (const [other, use] of this.#table.entries) if (use.endsMs <= nowMs) await this.#table.remove(other)
     if (await this.#table.add(id, { endsMs, by })) return
     if (this.#table.entries.get(id)?.by !== by) throw refused('another node has used the join token')

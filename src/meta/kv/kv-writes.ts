@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The writes of a KvClient, each as the transaction that it is: whoever can do a transaction, in process or remotely, can do them all.
+// Implements the write methods of KvClient in terms of `transaction`, for both local and remote clients.
 import { assert } from '#base/assert'
 import type {
   KvCompareAndSetReply,

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Client sessions: a command done in one is done once, and answered with the same reply however often it comes (R54).
+// Raft client sessions: a command proposed in a session is applied once, and retries get the cached reply.
 //
-// A session has as many places for replies as it may have commands under way; the place of a command is its sequence modulo that. A client
-// goes on to a sequence only when the one a whole round before has been answered, so a place that holds a higher one belongs to a
-// command whose answer nobody waits for. What a session holds is thus bounded, and forgotten without being read.
+// A session has SESSION_WINDOW reply slots, indexed by sequence modulo the window. A client reuses a slot only after the previous
+// command in it has completed, so nobody waits for an overwritten reply. A session's state is therefore bounded and can be deleted
+// without being read.
 import { assert, assertNever } from '#base/assert'
 import { SESSION_WINDOW } from '#contract/client/kv-client'
 import {
@@ -25,13 +25,13 @@ import {
 import { COMMAND, type RawCommand } from '../command/command.ts'
 import type { BoundedRange, Machine, ReadSet, StateView } from './state-machine.ts'
 
-/** A session ends when it was not used for this long, by the clocks of those who propose. */
+/** Idle timeout, measured by the timestamps in commands. */
 export const SESSION_IDLE_MS_MAX = 3_600_000
-/** Above this many, the one that was not used for longest ends. */
+/** Beyond this limit, the least recently used session is evicted. */
 export const SESSIONS_MAX = 4096
-/** The last use is noted to this precision, so that it costs no write for each command. */
+/** Granularity of the last-use time, which avoids a write per command. */
 const USE_GRAIN_MS = 60_000
-/** Sessions that one opening looks at. More than one, so that those which have expired cannot pile up. */
+/** Sessions that each open checks for expiry. More than one, so that expired sessions cannot accumulate. */
 const COLLECT_MAX = 8
 
 const EMPTY = Buffer.alloc(0)
@@ -49,7 +49,7 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
   readonly #machineOf: (inner: RawCommand) => Machine<unknown>
   readonly #sessionsMax: number
 
-  /** `machineOf` throws dataVersion for a type that may not be done in a session, and for one that is not known. */
+  /** `machineOf` throws `dataVersion` for a command type that is unknown or not allowed in a session. */
   constructor(keys: GroupKeys, machineOf: (inner: RawCommand) => Machine<unknown>, sessionsMax = SESSIONS_MAX) {
     this.#keys = keys
     this.#machineOf = machineOf
@@ -98,7 +98,7 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
       this.#end(id, lastUseMs, view)
       left--
     }
-    assert(left < this.#sessionsMax, 'each opening makes room for itself')
+    assert(left < this.#sessionsMax, 'eviction leaves capacity for the new session')
     const id = opened + 1
     view.put(this.#keys.clientSessions, encodeCounts({ opened: id, count: left + 1 }))
     view.put(this.#keys.clientSession(id), encodeClientSession({ lastUseMs: nowMs }))
@@ -145,7 +145,7 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
     return this.#keys.clientReply(session, sequence % SESSION_WINDOW)
   }
 
-  /** Bounded by what one opening looks at, not by all there are. */
+  /** The least recently used sessions. */
   #oldest(): BoundedRange {
     return { ...this.#keys.clientActivities(), pairsMax: COLLECT_MAX, bytesMax: 1 << 16 }
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which machines make up a group of each kind.
+// Assembles the state machine for each kind of meta group.
 import { assert, assertNever } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -22,10 +22,7 @@ import { RetainedMachine } from './retained.ts'
 import { SessionMachine } from './session.ts'
 import type { Machine } from './state-machine.ts'
 
-/**
- * The state machine of the group `groupId`, the `ordinal`th (from 0) of `groupCount` groups of its kind. Its state lies in `kv` under keys of its own.
- * `signal` is raised whenever that state has moved.
- */
+/** `ordinal` is the group's zero-based index among the `groupCount` groups of its kind. `signal` is raised after every state change. */
 export function createMetaMachine(
   kind: MetaGroupKind,
   groupId: number,
@@ -58,14 +55,14 @@ function createMachines(kind: MetaGroupKind, keys: GroupKeys, ordinal: number, g
   }
 }
 
-/** Every command but those of client sessions themselves can be done in one. */
+/** Any command can run in a client session, except the client session commands themselves. */
 function sessionsOver(machines: readonly Machine<unknown>[], keys: GroupKeys): Machine<unknown> {
   return new ClientSessionMachine(keys, ({ type }: RawCommand) => {
     const machine = machines.find(({ commandTypes }) => commandTypes.includes(type))
     if (machine !== undefined) return machine
     throw new PlatformError(
       ERROR_CODES.dataVersion,
-      `a client session has a command of type ${type}, which cannot be done in one; run a newer program`,
+      `a client session has a command of type ${type}, which is not supported there; run a newer program`,
     )
   })
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cursors of sessions: one key for each log, and one for who holds them. A holder with a lower epoch than the last one is too late (Q9).
+// State machine for session cursors: one key per log, plus a holder record whose epoch fences saves from previous owners.
 import { assertNever } from '#base/assert'
 import { type CursorHolder, decodeCursor, decodeHolder, encodeHolder, epochOfHolder, holderLists } from '../codec/cursor-codec.ts'
 import { type GroupKeys, logBytes } from '../codec/key.ts'
@@ -71,14 +71,14 @@ export class CursorMachine implements Machine<CursorCommand> {
     return fenced
   }
 
-  /** False when a higher epoch has the cursors. */
+  /** Returns false if the save is fenced by a higher epoch. */
   #save(save: SaveCommand['saves'][number], view: StateView): boolean {
     const bytes = view.get(this.#keys.cursorHolder(save.uid))
     const epoch = bytes === undefined ? 0 : epochOfHolder(bytes)
     if (epoch > save.epoch) return false
     const collection = this.#keys.cursors(save.uid)
     for (const { log, value } of save.cursors) view.putItem(collection, logBytes(log), value)
-    // Most saves are of logs that are listed: their cost must not rise with the number of logs.
+    // Fast path: most saves add no log, and their cost must not grow with the number of logs.
     if (bytes !== undefined && epoch === save.epoch && save.cursors.every(({ log }) => holderLists(bytes, log))) return true
     const logs = new Set(bytes === undefined ? [] : decodeHolder(bytes).logs)
     for (const { log } of save.cursors) logs.add(log)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages that wait for their time, in its order, and the packet ids of QoS 2 under which they came: both in one write, so that a repetition
-// is never stored again (D14). A session may go on at another node while the old one is still trying to store: the epoch tells which is which.
+// State machine for delayed messages, ordered by due time. A QoS 2 message and its receipt (the packet id) are written atomically, so
+// a retransmission is never stored twice. The session epoch fences late writes from a client's previous broker.
 import { assertNever } from '#base/assert'
 import type { DelayedKey } from '#contract/client/delayed-client'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
@@ -16,7 +16,7 @@ export class DelayedMachine implements Machine<DelayedCommand> {
   readonly #ordinal: number
   readonly #groupCount: number
 
-  /** `ordinal` of `groupCount` groups that give out ids, which tell their group. */
+  /** Message ids encode `ordinal` modulo `groupCount`, so an id identifies its group. */
   constructor(keys: GroupKeys, ordinal: number, groupCount: number) {
     this.#keys = keys
     this.#ordinal = ordinal
@@ -71,7 +71,7 @@ export class DelayedMachine implements Machine<DelayedCommand> {
     }
   }
 
-  /** Undefined when the client has gone on since. */
+  /** Returns undefined if the write is fenced by a later epoch. */
   #put({ dueMs, receipt, epoch, head, body }: PutCommand, view: StateView): DelayedKey | undefined {
     const known = receipt && view.get(this.#keys.delayedReceipt(receipt))
     if (known !== undefined) return decodeDelayedKey(known)

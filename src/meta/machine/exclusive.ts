@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Exclusive filters: at most one session owns one. A compare-and-set on the uid of the session and the epoch of its connection.
+// State machine for exclusive subscriptions. At most one session owns a filter; claims compare and set the session's uid and epoch.
 import { assertNever } from '#base/assert'
 import type { ExclusiveOwner } from '#contract/client/exclusive-client'
 import { decodeExclusiveOwner, encodeExclusiveOwner } from '../codec/exclusive-codec.ts'

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys, values, and the history of their changes.
+// State machine for the key-value table and its change history.
 //
-// The revision is a count of this table's changes, not the index of an entry: it needs no place inside of an entry, has no gaps, and so tells a
-// watcher by itself that nothing is missing. History is kept in blocks of revisions, and a bounded number of blocks: as revisions are
-// dense, the keys of a block that goes are known without a look into the store.
+// Revisions count this table's changes, not Raft entries. They have no gaps, so a watcher can verify that it missed nothing. History
+// is a bounded number of blocks of revisions, and the keys of a compacted block can be computed without reading the store.
 import { assertNever } from '#base/assert'
 import { KV_LIMITS, type KvAction, type KvActionResult, type KvCompare, type KvTransaction } from '#contract/client/kv-client'
 import type { GroupKeys } from '../codec/key.ts'
@@ -68,7 +67,7 @@ export class KvMachine implements Machine<KvTransaction> {
     return compare.kind === 'revision' ? (pair?.modRevision ?? 0) === compare.revision : pair?.value.equals(compare.value) === true
   }
 
-  /** What is replaced, deleted and returned is bounded, as the events and the reply hold all of it. */
+  /** Bounds the data replaced, deleted and returned, because the events and the reply contain all of it. */
   #affectsTooMuch(actions: readonly KvAction[], view: StateView): boolean {
     let bytes = 0
     for (const action of actions) {
@@ -125,7 +124,7 @@ export class KvMachine implements Machine<KvTransaction> {
     }
   }
 
-  /** Writes the events of the next revision, and drops the oldest block when there is one too many. */
+  /** Writes the next revision's events and compacts the oldest block if BLOCKS_MAX is exceeded. */
   #record({ revision, blockBytes, blocks }: KvHead, events: readonly StoredEvent[], view: StateView): void {
     const next = revision + 1
     const bytes = encodeEvents(events)

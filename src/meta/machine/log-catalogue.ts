@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The catalogue of independent logs: at most one for each storage type and topic, and each id given once. The highest id ever given is kept, so that what
-// is below it and not in the catalogue is known to have been removed (R50).
+// State machine for the catalogue of independent logs: at most one per storage type and topic. Ids are never reused, so an id below
+// the next one that is missing from the catalogue belongs to a deleted log.
 import { assertNever } from '#base/assert'
 import type { LogCreation } from '#contract/client/cluster/log-catalogue'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'

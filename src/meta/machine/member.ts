@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the members of the cluster are reached. Who is a member is the configuration of the Raft groups; this is what it takes to get there.
+// State machine for member addresses. Membership itself is the configuration of the Raft groups.
 import type { GroupKeys } from '../codec/key.ts'
 import { encodeMember } from '../codec/member-codec.ts'
 import { COMMAND } from '../command/command.ts'
@@ -18,7 +18,7 @@ export class MemberMachine implements Machine<MemberCommand> {
     return decodeMemberCommand(type, body)
   }
 
-  /** It is overwritten, whatever it was. */
+  /** Both commands are blind writes. */
   declareReads(): void {}
 
   apply({ node, address }: MemberCommand, view: StateView): undefined {

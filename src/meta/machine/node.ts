@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes of the cluster, their lives, and the version that all of them know. Each registration is a new life, with a boot epoch above all before.
+// State machine for node registrations and the cluster version. Each registration starts an incarnation with a higher boot epoch.
 import { assertNever } from '#base/assert'
 import { decodeClusterVersion, encodeClusterVersion } from '../codec/cluster-version-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'

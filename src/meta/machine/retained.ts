@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retained view: the latest message of each topic, by position in its log (D10, Q14).
+// State machine for retained messages: the latest message of each topic, by log position.
 //
-// A removal leaves a tombstone with its position, since a log's owner writes its retained records again, in order, from a watermark after a
-// crash: without it, a removed value would show up until its removal is written again. It stays for an hour of the proposers' time, which is
-// far longer than that takes. Even without any tombstone the view would end up right: the removal always comes again, too.
+// A deletion leaves a tombstone with its position. After a crash, a log's owner replays retained records from a watermark, and a
+// deleted value would otherwise reappear until its deletion is replayed too. Tombstones last an hour by the proposers' clocks, far
+// longer than a replay. The state converges even without them.
 import { assertNever } from '#base/assert'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'
@@ -74,7 +74,7 @@ export class RetainedMachine implements Machine<RetainedCommand> {
     grow(size, (body?.length ?? 0) - (old?.sizeBytes ?? 0))
   }
 
-  /** An expired message becomes a tombstone; a tombstone goes. */
+  /** Turns an expired message into a tombstone, or deletes an expired tombstone. */
   #collect(tenant: string, topic: string, dueMs: number, nowMs: number, view: StateView, size: Size): void {
     if (dueMs > nowMs) return
     const old = this.#head(tenant, topic, view)
@@ -114,16 +114,16 @@ export class RetainedMachine implements Machine<RetainedCommand> {
   }
 }
 
-/** Whether what is there is newer. */
+/** Whether the stored value is newer than the write. */
 function isStale(write: EncodedWrite, old: RetainedHead): boolean {
   if (old.log === write.log) return old.position >= write.position
   return write.isRepeated && old.appendTimeMs > write.appendTimeMs
 }
 
-/** All is in the key. */
+/** Placeholder value of an expiry index entry, whose data is all in the key. */
 const DUE = Buffer.of(1)
 
-/** What is kept, while a command is applied. */
+/** Running totals while a command is applied. */
 interface Size {
   count: number
   bytes: number

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions: who owns them, what they subscribe to, which wills wait. One key a session, one for each of its subscriptions.
+// State machine for MQTT sessions: their owners, subscriptions and pending will messages. Each session and subscription has one key.
 //
-// Every opening takes the next number of one counter as its epoch. An epoch is thus never used twice, not even for a client whose session had
-// ended and left nothing behind, and a late write of any earlier owner is always fenced (Q9). A session's uid is made from the number of
-// the opening that began it.
+// Every open takes its epoch from one counter per group. Epochs are never reused, even after a session is deleted, so late writes from
+// a previous owner are always fenced. A session's uid is derived from its first epoch.
 import { assertNever } from '#base/assert'
 import type { ForeignSession } from '#contract/client/meta-client'
 import { EXPIRY_NEVER, type SessionUser } from '#contract/record/session'
@@ -52,7 +51,7 @@ export class SessionMachine implements Machine<SessionCommand> {
   readonly #ordinal: number
   readonly #groupCount: number
 
-  /** `ordinal` of `groupCount` groups that give out uids: each has residues of its own, so that uids are unique over all. */
+  /** Uids encode `ordinal` modulo `groupCount`, which makes them unique across groups. */
   constructor(keys: GroupKeys, ordinal: number, groupCount: number) {
     this.#keys = keys
     this.#ordinal = ordinal
@@ -72,7 +71,7 @@ export class SessionMachine implements Machine<SessionCommand> {
     const recordKey = this.#keys.session(command.key)
     reads.key(recordKey)
     if (command.kind === 'open') reads.key(this.#keys.sessionCounter)
-    // A session that lasts keeps its subscriptions when it is closed, so they are not read: all commands of the group would wait for that.
+    // Closing a persistent session leaves its subscriptions alone. Skip the scan, which would delay every command of the group.
     if (command.kind === 'open' || command.kind === 'end' || (command.kind === 'close' && command.expirySeconds === 0)) {
       reads.items(this.#keys.subscriptions(command.key), { key: recordKey, itemsOf: subscriptionItems })
     }
@@ -179,23 +178,23 @@ export class SessionMachine implements Machine<SessionCommand> {
 
 const NONE: readonly Buffer[] = Object.freeze([])
 
-/** A new client, and one whose subscriptions live with its broker, has none here: nothing is to be scanned. */
+/** Avoids a scan for new sessions and for sessions whose subscriptions exist only in their broker. */
 const subscriptionItems = (record: Buffer | undefined): readonly Buffer[] | 'scan' =>
   record !== undefined && decodeSession(record).subscribed ? 'scan' : NONE
 
-/** The state of a session that may have ended: then it stays as long as a will waits. */
+/** Stores the session, or deletes it if it has ended and no will message is pending. */
 function keep(session: StoredSession, recordKey: Buffer, view: StateView): void {
   if (hasEnded(session) && session.will === undefined && session.owed === undefined) view.delete(recordKey)
   else view.put(recordKey, encodeSession(session))
 }
 
 /**
- * The will that is due by an opening: with the end of the session any delay ends [MQTT-3.1.2-8], and a connection that is taken over ends now. While one is owed, the connection after it was
- * not accepted, and has none.
+ * The will message that this open makes due. A takeover ends the previous connection, and ending the session cancels any will delay
+ * [MQTT-3.1.2-8]. If one is already pending, the connection after it was never accepted and has no will of its own.
  */
 function owedBy({ claim }: OpenCommand, previous: StoredSession | undefined, present: boolean): StoredOwedWill | undefined {
   if (previous?.owed !== undefined) return previous.owed
-  // Programs that did not know users leave it to the broker that opens the session.
+  // Commands from earlier releases leave the will message to the broker that opens the session.
   if (claim === undefined || previous?.will === undefined) return undefined
   const { uid, epoch, will } = previous
   return present && decodeWill(will).delaySeconds > 0 ? undefined : { uid, epoch, will }
@@ -204,12 +203,12 @@ function owedBy({ claim }: OpenCommand, previous: StoredSession | undefined, pre
 const isOf = (session: { readonly uid: number; readonly epoch: number }, { uid, epoch }: TakeWillCommand | EndCommand): boolean =>
   session.uid === uid && session.epoch === epoch
 
-/** It exists only for a will. */
+/** An ended session is stored only for its pending will message. */
 const hasEnded = (session: StoredSession): boolean => session.owner === undefined && session.expirySeconds === 0
 
 const isFenced = (session: StoredSession, epoch: number): boolean => session.epoch !== epoch || hasEnded(session)
 
-/** Whose session it is, when the command may not have it. One that has ended, or whose time is over, is nobody's. */
+/** Returns the session's user if the command may not take the session over. Ended and expired sessions belong to nobody. */
 function foreignUser({ claim, nowMs }: OpenCommand, previous: StoredSession | undefined): SessionUser | undefined {
   const holder = previous?.user
   if (claim === undefined || previous === undefined || holder === undefined) return undefined
@@ -217,7 +216,7 @@ function foreignUser({ claim, nowMs }: OpenCommand, previous: StoredSession | un
   return holder.userName === claim.user?.userName || holder.userName === claim.insteadOf ? undefined : holder
 }
 
-/** Whether a new connection finds the session: it does not end with its connection, and its time since then is not over. */
+/** Whether the session is persistent and has not expired. */
 function goesOn(session: StoredSession, nowMs: number): boolean {
   if (session.expirySeconds === 0) return false
   if (session.owner !== undefined || session.expirySeconds === EXPIRY_NEVER) return true

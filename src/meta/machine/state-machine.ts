@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one part of a meta group's state is made of. The store is asynchronous and applying is not, so a machine first declares what a command
-// may read; the driver fetches it for many commands at once; then each is applied to the fetched state.
+// Interfaces of the state machines that make up a meta group. The store is asynchronous but applying is synchronous: each command
+// declares its reads, the driver prefetches them for a whole batch, and the commands then run against the prefetched state.
 import type { KvPair } from '#base/port/kv'
 import type { KeyRange } from '../codec/key.ts'
 
-/** A machine for some types of commands. Pure: the reply and the new state depend on nothing but the state and the command (R52). */
+/** Handles a set of command types. Must be deterministic: the reply and the new state depend only on the state and the command. */
 export interface Machine<C> {
   readonly commandTypes: readonly number[]
-  /** Throws dataVersion or dataDamaged, which stops the process (R53). */
+  /** Throws `dataVersion` or `dataDamaged`, which stops the process. */
   decode(type: number, body: Buffer): C
   /** For a forwarded command: decodes the nested values that `decode` leaves to a later `apply`. Throws as `decode` does. */
   validate?(command: C): void
-  /** Names all that `apply` may read. May depend on the command only, never on state: how entries fall into batches differs among replicas. */
+  /** Declares everything that `apply` may read. Must depend only on the command, because batch boundaries differ between replicas. */
   declareReads(command: C, reads: ReadSet): void
-  /** Gives the reply. Every outcome is a value: an exception stops the process. */
+  /** Returns the reply. Expected failures are values; an exception stops the process. */
   apply(command: C, view: StateView): unknown
 }
 
 export interface ReadSet {
   key(key: Buffer): void
-  /** All items of a collection, that is every key that begins with `collection`; and the key of its directory. */
+  /** Declares every key with the prefix `collection`, and the directory's key. */
   items(collection: Buffer, directory: Directory): void
-  /** The first pairs of a range, exactly as the commands before this one leave it. Costs a scan of its own: for commands that are rare. */
+  /** Declares the first pairs of a range. Costs a separate scan, so it suits only infrequent commands. */
   range(range: BoundedRange): void
 }
 
@@ -31,18 +31,18 @@ export interface BoundedRange extends KeyRange {
 }
 
 export interface RangeView {
-  /** In the order of keys. */
+  /** Sorted by key. */
   readonly pairs: readonly KvPair[]
-  /** Of their keys and values. */
+  /** Total size of the keys and values. */
   readonly bytes: number
   /** The range holds more than its bounds allow. */
   readonly more: boolean
 }
 
-/** Spares looking for items where the stored value of another key tells which there are: a scan costs far more than a read. */
+/** A key whose value lists a collection's items, so that point reads can replace a far more expensive scan. */
 export interface Directory {
   readonly key: Buffer
-  /** All items that the stored collection can hold, or 'scan' when the value does not tell. */
+  /** Returns every item that the collection may hold, or 'scan' if the value does not determine them. */
   readonly itemsOf: (value: Buffer | undefined) => readonly Buffer[] | 'scan'
 }
 
@@ -58,6 +58,6 @@ export interface StateView {
   deleteItem(collection: Buffer, item: Buffer): void
   /** Asserts that the collection was declared. */
   deleteItems(collection: Buffer): void
-  /** As it was before this command. Asserts that the range was declared by this command. */
+  /** The range as it was before this command, which must have declared it. */
   range(range: BoundedRange): RangeView
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives out the numbers of the writes of one client session, and no more of them at a time than the session can keep replies for.
+// Assigns sequence numbers to a client session's writes, limiting those in flight to the window of cached replies.
 import { SESSION_WINDOW } from '#contract/client/kv-client'
 
 export class AttemptSession {
   readonly id: number
   #last = 0
-  /** Begun and without an outcome, in their order. */
+  /** Sequences in flight, ascending. */
   readonly #open = new Set<number>()
   #queue: (() => void)[] = []
 
@@ -13,7 +13,7 @@ export class AttemptSession {
     this.id = id
   }
 
-  /** Resolves with a number that is below the lowest open one plus the window. */
+  /** Resolves with the next sequence once it fits in the window. */
   async begin(): Promise<number> {
     while (!this.#hasRoom()) {
       await new Promise<void>((resolve) => {
@@ -25,7 +25,7 @@ export class AttemptSession {
     return this.#last
   }
 
-  /** Nobody waits for its outcome any more. */
+  /** Releases a sequence whose outcome is no longer awaited. */
   end(sequence: number): void {
     this.#open.delete(sequence)
     const queue = this.#queue

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The key-value store of a cluster, whichever of its nodes are there. A call goes to one node, and to the next when that one cannot serve. Writes are done in a
-// client session under a number of their own, so that one whose outcome is unknown is tried again without being done twice (R54).
+// A key-value client that fails over between nodes. Writes carry a client session and a sequence number, so a write with an unknown
+// outcome can be retried without being applied twice.
 import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -27,7 +27,7 @@ import { ClusterKvWatch } from './cluster-kv-watch.ts'
 
 const DEADLINE_MS = 10_000
 const RETRY_DELAY_MS = 50
-/** One node is not waited for longer than this when there are others. */
+/** Timeout per attempt when other nodes are available. */
 const TRY_MS_MAX = 3000
 
 export class ClusterKvClient extends KvWrites implements KvClient {
@@ -37,7 +37,7 @@ export class ClusterKvClient extends KvWrites implements KvClient {
   #preferred: NodeId
   #session: Promise<AttemptSession> | undefined
 
-  /** `nodes` that have a replica, the one to begin with first. */
+  /** `nodes` are the nodes with a replica, in order of preference. */
   constructor(nodes: ReadonlyMap<NodeId, KvClient>, clock: Clock) {
     super()
     this.#nodes = nodes
@@ -97,7 +97,7 @@ export class ClusterKvClient extends KvWrites implements KvClient {
     return this.#retried(options, (node, deadlineMs) => node.transaction(transaction, { attempt, deadlineMs }), trace)
   }
 
-  /** Every call here may be made again: reads, openings of sessions, and writes that name their attempt. */
+  /** `call` must be safe to retry: a read, opening a session, or a write with a sequence number. */
   async #retried<T>(
     options: KvCallOptions,
     call: (node: KvClient, deadlineMs: number) => Promise<T>,
@@ -114,12 +114,12 @@ export class ClusterKvClient extends KvWrites implements KvClient {
         this.#next(error)
         if (this.#clock.monotonic() + RETRY_DELAY_MS >= giveUpAtMs) throw trace.unknown ? unknownBecause(error) : error
       }
-      // Once around without a pause: most failures are those of one node.
+      // Try every node before pausing: most failures affect only one.
       if (failures % this.#order.length === 0) await sleep(this.#clock, RETRY_DELAY_MS)
     }
   }
 
-  /** To whom an error points, else to the next in turn. */
+  /** Switches to the leader named in the error, or else to the next node. */
   #next(error: PlatformError | undefined): void {
     const leader = error?.detail['leader']
     const isHint = typeof leader === 'number' && leader !== this.#preferred && this.#nodes.has(leader)
@@ -155,4 +155,4 @@ const RETRIED: readonly unknown[] = [
 const unknownBecause = (cause: PlatformError): PlatformError =>
   cause.code === ERROR_CODES.outcomeUnknown
     ? cause
-    : new PlatformError(ERROR_CODES.outcomeUnknown, 'an attempt had no answer, and no later one could be made', { cause })
+    : new PlatformError(ERROR_CODES.outcomeUnknown, 'an attempt got no response and every retry failed', { cause })

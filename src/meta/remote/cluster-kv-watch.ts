@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A watch that outlives the node that serves it: it goes on at another one, at the revision after the last it was told of (T13).
+// A watch that survives node failures by resuming on another node after the last revision it received.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { Sleeper } from '#base/pace/sleep'
@@ -13,7 +13,7 @@ export class ClusterKvWatch implements KvWatch {
   readonly #open: (request: KvWatchRequest) => KvWatch
   readonly #moveOn: () => void
   readonly #sleeper: Sleeper
-  /** Everything up to here was told, by whichever node; undefined while none has said where the watch begins. */
+  /** The last revision received; undefined until the starting revision is known. */
   #told: KvRevision | undefined
   #watch: KvWatch | undefined
   #closed = false
@@ -63,7 +63,7 @@ export class ClusterKvWatch implements KvWatch {
   }
 }
 
-/** The node that served is gone, or cannot serve. */
+/** Errors that mean that the serving node is unavailable. */
 const MOVED: readonly unknown[] = [
   ERROR_CODES.unreachable,
   ERROR_CODES.stopping,

@@ -45,7 +45,7 @@ export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine
   if (before !== undefined && before.address !== engine.address && (await access.isRunning(before)))
     throw notYet(`node ${node} is already running at ${before.address}: every engine needs its own data_path, not a shared or copied one`)
   await access.member.setAddress(node, engine.address)
-  // Only at the first start: a restart must not undo a removal that is under way.
+  // Only at the first start: a restart must not undo a removal in progress.
   if (engine.node === undefined) await addLearner(access, node, members)
   return node
 }

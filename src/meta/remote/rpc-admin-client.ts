@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The administration of groups as one other node offers it.
+// RPC client for another node's MetaAdmin service.
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../wire/admin-wire.ts'
 
-/** A change waits for a majority, and a transfer for an election. */
+/** Allows for a membership change to commit, or for an election after a leadership transfer. */
 const DEADLINE_MS = 30_000
 
 export class RpcAdminClient implements MetaAdminClient {

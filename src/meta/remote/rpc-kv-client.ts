@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The key-value store as one other node offers it. Each call is made once; who wants it to survive that node uses a ClusterKvClient.
+// RPC client for one node's MetaKv service. It never retries; ClusterKvClient adds failover.
 import { assert } from '#base/assert'
 import { isPlatformError, type PlatformError } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
@@ -23,7 +23,7 @@ import { KvWrites } from '../kv/kv-writes.ts'
 import * as wire from '../wire/kv-wire.ts'
 
 const DEADLINE_MS = 10_000
-/** Messages that wait for the reader before the server is asked to pause. */
+/** Messages buffered for the reader before backpressure applies. */
 const QUEUE_MAX = 16
 
 export class RpcKvClient extends KvWrites implements KvClient {

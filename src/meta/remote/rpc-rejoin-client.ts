@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The service Rejoin of one other node.
+// RPC client for another node's Rejoin service.
 import type { NodeId } from '#base/port/peer-transport'
 import type { Rejoin, RejoinClient, RejoinState } from '#contract/client/cluster/rejoin-client'
 import type { RpcClient } from '#contract/client/cluster/rpc'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A number that a state machine counts, as far as this node has applied what changes it: also what other nodes have proposed.
+// An in-memory copy of a state machine's counter, updated as the local replica applies entries.
 import type { KvOperation } from '#base/port/kv'
 import { decodeCount } from '../codec/count-codec.ts'
 import type { GroupClient } from './group-client.ts'
@@ -10,12 +10,11 @@ export class AppliedCount {
   readonly #crash: (reason: Error) => void
   readonly #stopListening: readonly (() => void)[]
   #value = 0
-  /** So often it was told. What is read meanwhile may be older. */
+  /** Writes observed so far. A load that overlaps a write may be stale and is discarded. */
   #writes = 0
-  /** Snapshots that had replaced the state when it was last read. */
+  /** The number of snapshot installations at the last load. */
   #replacements: number
 
-  /** `key`: of the count in the store. */
   constructor(group: GroupClient, key: Buffer, crash: (reason: Error) => void) {
     this.#group = group
     this.#key = key
@@ -47,7 +46,7 @@ export class AppliedCount {
     }
   }
 
-  /** A snapshot tells of no writes. */
+  /** Reloads after a snapshot, which reports no individual writes. */
   #review(): void {
     const { isReplacing, replacements } = this.#group.signal
     if (isReplacing || replacements === this.#replacements) return

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delayed messages over all data groups: a message lies in the group that the uid of its publisher is dealt to, and its id tells which that is.
+// Delayed messages, sharded across the data groups by publisher uid. A message's id identifies its group.
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -27,11 +27,11 @@ export class DelayedService implements DelayedClient {
     checkName(message.topic, 'topic')
     const group = this.#groupOfPublisher(message.publisher)
     const once = packetId === undefined || epoch === 0 ? undefined : putDelayedOnce(message, dueMs, packetId, epoch)
-    // A member of an older version does not compare epochs.
+    // Falls back to the unfenced command while any member runs an earlier version.
     if (once === undefined || this.#gate.refusal(once) !== undefined) return group.submit(putDelayed(message, dueMs, packetId))
     const key = await group.submit(once)
     if (key !== undefined) return key
-    throw new PlatformError(ERROR_CODES.fenced, 'the client has gone on with another connection, and sends the message again')
+    throw new PlatformError(ERROR_CODES.fenced, 'a newer connection took over the session; the client will resend the message')
   }
 
   async entries(after: DelayedKey | undefined, count: number): Promise<readonly DelayedEntry[]> {
@@ -123,7 +123,7 @@ async function page(group: GroupClient, after: DelayedKey | undefined, count: nu
   return pairs
 }
 
-/** Ordinal of the data group that has given the id. */
+/** Ordinal of the data group that assigned the id. */
 const placeOfDelayed = ({ id }: DelayedKey, groups: number): number => (id - 1) % groups
 
 /** For `StateWatchService`. */

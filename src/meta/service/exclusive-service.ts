@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Exclusive filters over all data groups. A filter outlives the session that owns it, so an owner is looked for before another is refused, and
-// filters of sessions that have ended are collected now and then: nothing has to be released when a session ends.
+// Exclusive subscriptions, sharded across the data groups by filter. Ending a session does not release its filters. Instead, a
+// conflicting claim checks whether the owner still exists, and stale claims are collected periodically.
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { KvPair } from '#base/port/kv'
@@ -12,7 +12,7 @@ import { claimExclusive, releaseExclusive } from '../command/exclusive-command.t
 import { UID_NONE } from '../command/session-command.ts'
 import type { GroupClient } from './group-client.ts'
 
-/** The uids of sessions that have not ended, in the order of the keys; undefined for one that has, or never was. */
+/** Looks up each session's uid; undefined if the session has ended or does not exist. */
 type LivingUids = (keys: readonly SessionKey[]) => Promise<readonly (number | undefined)[]>
 
 const COLLECT_PAGE = 500
@@ -32,7 +32,7 @@ export class ExclusiveService implements ExclusiveClient {
     if (holder === undefined) return claim
     const [living] = await this.#livingUids([holder])
     if (living === holder.uid) return 'held'
-    // A uid is not used again, so the holder stays ended. Another claim may have come in between: then that one has it.
+    // Uids are never reused, so the holder cannot return. A concurrent claim may still win.
     return (await group.submit(claimExclusive(filter, owner, holder.uid))).claim
   }
 
@@ -47,7 +47,7 @@ export class ExclusiveService implements ExclusiveClient {
     await Promise.all(filters.map((filter) => this.#groupOf(owner.tenant, filter).submit(releaseExclusive([filter], owner))))
   }
 
-  /** Frees what sessions that have ended have left in the groups that this node leads. Ends early once `stopped` returns true. */
+  /** Releases the filters of ended sessions in the groups that this node leads. Stops early once `stopped` returns true. */
   async collect(stopped: () => boolean): Promise<void> {
     for (const group of this.#groups) {
       if (!group.leads) continue

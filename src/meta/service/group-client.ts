@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way to one meta group, wherever it is led: commands of one turn go in as one entry (D9), reads see all that was committed before them. While
-// the group has no leader both are tried again for a while, as long as it is certain that nothing was done.
+// Client of one meta group. Batches the commands of an event-loop turn into Raft entries and provides a linearizable read barrier.
+// While the group has no leader, both are retried for a limited time, but only if the attempt certainly had no effect.
 import { assert, must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,10 +15,10 @@ import type { VersionGate } from './member/version-gate.ts'
 import type { ProposalWaiter, Proposer } from './proposer.ts'
 import { ReplicaReads } from './replica-reads.ts'
 
-/** An entry is closed at this size: it is applied in one go, which must not hold the loop for long (D13). */
+/** Limits per entry. An entry is applied without yielding and must not block the event loop for long. */
 const ENTRY_BYTES = 1 << 18
 const ENTRY_COMMANDS = 256
-/** Longer than an election takes when all goes well. */
+/** Longer than a normal election. */
 const RETRY_MS = 5000
 const RETRY_DELAY_MS = 50
 
@@ -26,7 +26,7 @@ const RETRY_DELAY_MS = 50
 export class ReadPatience {
   ms = RETRY_MS
 
-  /** Until `end`: a node that starts has nothing better to do. */
+  /** Waits indefinitely until `reset`. Used during start-up. */
   beginEndless(): void {
     this.ms = Number.POSITIVE_INFINITY
   }
@@ -35,19 +35,19 @@ export class ReadPatience {
     this.ms = RETRY_MS
   }
 
-  /** What waits is given up. */
+  /** Makes waiting reads fail. */
   giveUp(): void {
     this.ms = 0
   }
 }
 
-/** What the clients of all groups of a node share. */
+/** Dependencies shared by all group clients of a node. */
 export interface GroupClientPorts {
   readonly patience: ReadPatience
   readonly kv: Kv
   readonly clock: Clock
   readonly gate: VersionGate
-  /** For those who get replies. */
+  /** Spreads the delivery of replies over event-loop turns. */
   readonly share: LoopShare
 }
 
@@ -57,7 +57,7 @@ export interface GroupCounters {
 }
 
 interface Submitted extends RawCommand {
-  /** It is proposed again while the group has no leader. */
+  /** Whether to propose the command again if the group has no leader. */
   readonly isRepeated: boolean
   readonly resolve: (reply: unknown) => void
   readonly reject: (error: PlatformError) => void
@@ -66,7 +66,7 @@ interface Submitted extends RawCommand {
 export class GroupClient {
   readonly keys: GroupKeys
   readonly kv: ReplicaReads
-  /** Of the state machine of the group. */
+  /** Raised by the group's state machine. */
   readonly signal: AppliedSignal
   readonly #proposer: Proposer
   readonly #clock: Clock
@@ -74,14 +74,14 @@ export class GroupClient {
   readonly #share: LoopShare
   readonly #patience: ReadPatience
   readonly #counters: GroupCounters
-  /** Submitted in this turn; goes out at its end (D-335). */
+  /** Commands to propose at the end of this event-loop turn (D-335). */
   #submitted: Submitted[] = []
   #inFlight = 0
-  /** Applied, in their order; some of the first one's commands may have had their replies. */
+  /** Applied entries whose replies are being delivered, oldest first. */
   readonly #answered: Answered[] = []
   #stopping = false
   #idle: (() => void) | undefined
-  /** Entries and reads that are tried again when their timer fires, and at once when the service stops. */
+  /** Scheduled retries. They run immediately when the service stops. */
   readonly #delayed = new Map<() => void, Timer>()
 
   constructor(proposer: Proposer, signal: AppliedSignal, { kv, clock, gate, share, patience }: GroupClientPorts, counters: GroupCounters) {
@@ -96,12 +96,12 @@ export class GroupClient {
     this.#counters = counters
   }
 
-  /** Whether this node leads the group, and does what needs doing once in the cluster. */
+  /** Whether this node leads the group and therefore runs its singleton tasks. */
   get leads(): boolean {
     return this.#proposer.leads
   }
 
-  /** The node starts: its reads wait for a leader as long as it takes. */
+  /** True during start-up, when reads wait for a leader without a timeout. */
   get isEndlesslyPatient(): boolean {
     return this.#patience.ms === Number.POSITIVE_INFINITY
   }
@@ -111,7 +111,7 @@ export class GroupClient {
     return this.#submit(command, true)
   }
 
-  /** For a command that overwrites what earlier ones wrote. It is not repeated: a later one could overtake it meanwhile, and be overwritten by it. */
+  /** Submits without retries, for last-write-wins commands: a retry could be reordered after a newer command and overwrite it. */
   submitOnce<Reply>(command: Command<Reply>): Promise<Reply> {
     return this.#submit(command, false)
   }
@@ -155,7 +155,7 @@ export class GroupClient {
     })
   }
 
-  /** It has no leader at the moment, or none that this node knows; nothing was done. */
+  /** Whether the attempt had no effect for lack of a leader, and time remains. */
   mayRetry({ code }: PlatformError, giveUpAtMs: number): boolean {
     const undone = code === ERROR_CODES.notLeader || code === ERROR_CODES.notReady
     return undone && !this.#stopping && this.#clock.monotonic() < giveUpAtMs
@@ -169,7 +169,7 @@ export class GroupClient {
     this.#delayed.set(again, timer)
   }
 
-  /** Gives each command its reply, in order: some at once, and the others in turns of the loop if there are many. */
+  /** Delivers the replies in order, yielding to the event loop if there are many. */
   answer(commands: readonly Submitted[], replies: readonly unknown[]): void {
     this.#answered.push({ commands, replies })
     if (this.#answered.length === 1) void this.#answerAll()
@@ -222,7 +222,7 @@ interface Answered {
   readonly replies: readonly unknown[]
 }
 
-/** Brings an entry to its group, and deals the replies out to those who submitted its commands. */
+/** Proposes one entry, retries it if safe, and passes on the replies to its commands. */
 class EntryWaiter implements ProposalWaiter {
   readonly #client: GroupClient
   readonly #proposer: Proposer

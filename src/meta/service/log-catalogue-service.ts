@@ -30,14 +30,14 @@ export class LogCatalogueService {
     return await this.listHere()
   }
 
-  /** As far as this node knows it. */
+  /** Reads the local replica, which may be stale. */
   async listHere(): Promise<LogCatalogue> {
     return await this.#group.kv.whole((kv) => this.#read(kv))
   }
 
   async #read(kv: Kv): Promise<LogCatalogue> {
     const { keys } = this.#group
-    // Before the logs: one that is created meanwhile is not below it, so it cannot look like one that was removed.
+    // Read before the logs, so that a log created concurrently has an id at or above `nextId` and is not mistaken for a deleted one.
     const nextId = decodeCount(await kv.get(keys.nextLog))
     const logs: CataloguedLog[] = []
     await scanRange(kv, keys.catalogueLogs(), ({ key, value }) => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The catalogue of logs for the nodes of a cluster: each learns from its own replica of the metadata which logs others have created or removed, in the order of the commits.
-// A change costs what has changed, however many logs there are.
+// Watches the log catalogue in the local metadata replica and reports created and deleted logs in commit order. The cost of a change
+// does not depend on the number of logs.
 import { assert } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
@@ -10,7 +10,7 @@ import { enterLog } from '../command/log-command.ts'
 import type { GroupClient } from './group-client.ts'
 import type { LogCatalogueService } from './log-catalogue-service.ts'
 
-/** By their keys, as text. */
+/** Indexed by storage key, as a latin1 string. */
 type Logs = Map<string, CataloguedLog>
 
 export class LogDirectoryService implements LogDirectory {
@@ -20,9 +20,9 @@ export class LogDirectoryService implements LogDirectory {
   readonly #range: KeyRange
   #known: Logs = new Map()
   #follower: LogFollower | undefined
-  /** Writes to the catalogue so far. One that comes while it is read whole makes that worthless. */
+  /** Catalogue writes observed so far. A write during a full read invalidates that read. */
   #changes = 0
-  /** Snapshots that had replaced the metadata when the catalogue was last read whole. */
+  /** The number of snapshot installations at the last full read. */
   #replacements = 0
   #reading: Promise<void> | undefined
   #stopListening: readonly (() => void)[] = []
@@ -70,7 +70,7 @@ export class LogDirectoryService implements LogDirectory {
     const changed = writes.filter(({ key }) => key.compare(gte) >= 0 && key.compare(lt) < 0)
     if (changed.length === 0) return
     this.#changes++
-    // Else it is being read whole, and these changes with it.
+    // A full read in progress will pick up these changes.
     if (this.#follower === undefined || this.#reading !== undefined) return
     this.#tell(
       changed.map(({ key, value }) => [
@@ -80,7 +80,7 @@ export class LogDirectoryService implements LogDirectory {
     )
   }
 
-  /** What a snapshot has brought was not told. */
+  /** Rereads the catalogue after a snapshot, which reports no individual writes. */
   #review(): void {
     const { signal } = this.#group
     if (this.#follower === undefined || this.#reading !== undefined) return
@@ -107,7 +107,7 @@ export class LogDirectoryService implements LogDirectory {
     }
   }
 
-  /** What there is now under these names. */
+  /** Reports the differences between `changes` and the known logs. */
   #tell(changes: readonly (readonly [name: string, log: CataloguedLog | undefined])[]): void {
     const added: CataloguedLog[] = []
     for (const [name, log] of changes) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The meta service of a node: the contract's MetaClient on the meta groups that run in this process.
+// Implements MetaClient on top of the meta groups that run in this process.
 import { assert } from '#base/assert'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
@@ -56,7 +56,10 @@ import { SessionService, sessionTable } from './session-service.ts'
 import { StateWatchService } from './state-watch-service.ts'
 import { TopicSettingsService } from './topic-settings-service.ts'
 
-/** Between two collections of expired retained messages and of what ended sessions have left. The first one is this long after the start: by then what a crash left open has been written. */
+/**
+ * Interval for garbage-collecting expired retained messages and the state of ended sessions. The first periodic run also waits this
+ * long, so that crash recovery has finished replaying.
+ */
 const COLLECT_INTERVAL_MS = 600_000
 const LEADERSHIP_LOST: readonly unknown[] = [
   ERROR_CODES.notLeader,
@@ -67,16 +70,16 @@ const LEADERSHIP_LOST: readonly unknown[] = [
 
 export interface MetaGroups {
   readonly metadata: Proposer
-  /** In the order of their ordinals. */
+  /** Indexed by ordinal. */
   readonly offset: readonly Proposer[]
   readonly data: readonly Proposer[]
-  /** Raised by the state machines of the groups, in the same order. Without them nothing is seen that other nodes have done, unless it is asked for. */
+  /** The groups' state machine signals, in the same order. Required for watching changes made by other nodes. */
   readonly signals?: {
     readonly metadata: AppliedSignal
     readonly offset: readonly AppliedSignal[]
     readonly data: readonly AppliedSignal[]
   }
-  /** All nodes of the cluster, learners included; without it they are those that have ever registered. */
+  /** All cluster members, including learners. Defaults to every node that has ever registered. */
   readonly members?: () => readonly number[]
   /** Whether this node has the duties of the data group with this ordinal. By default the group's leader has them. */
   readonly hasDuties?: (ordinal: number) => boolean
@@ -91,10 +94,10 @@ export class MetaService implements MetaClient, Component {
   readonly topicSettings: TopicSettingsService
   readonly tables: KvTables
   readonly members: MemberService
-  /** For the brokers of a cluster: the data groups need their signals. */
+  /** Used by brokers in a cluster. Requires the data groups' signals. */
   readonly sessionWatch: SessionWatch
   readonly delayedWatch: DelayedWatch
-  /** For the engines of a cluster: the metadata group needs its signal. */
+  /** Used by engines in a cluster. Requires the metadata group's signal. */
   readonly logDirectory: LogDirectory
   readonly #ports: MetaPorts
   readonly #logger: Logger
@@ -102,7 +105,6 @@ export class MetaService implements MetaClient, Component {
   readonly #gate: VersionGate
   readonly #nodes: NodeService
   readonly #catalogue: LogCatalogueService
-  /** All of the node. */
   readonly #groups: readonly GroupClient[]
   readonly #patience = new ReadPatience()
   readonly #sessions: SessionService
@@ -110,7 +112,7 @@ export class MetaService implements MetaClient, Component {
   readonly #watches: readonly { stop(): void }[]
   #state: 'new' | 'started' | 'stopping' = 'new'
   #timer: Timer | undefined
-  /** The collection that is under way. */
+  /** The garbage collection in progress. */
   #collecting: Promise<void> = Promise.resolve()
 
   /** The groups must serve before the service is started, and until it has stopped. */
@@ -147,7 +149,7 @@ export class MetaService implements MetaClient, Component {
     this.delayedWatch = delayedWatch
     this.#watches = [sessionWatch, delayedWatch, logDirectory]
     this.exclusive = new ExclusiveService(data, (keys) => this.#sessions.livingUids(keys))
-    ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, expired ones counted until they are collected.', () =>
+    ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, including expired ones that are not deleted yet.', () =>
       this.#retained.count(),
     )
   }
@@ -177,8 +179,8 @@ export class MetaService implements MetaClient, Component {
   }
 
   /**
-   * For a node of a cluster: the components that start after this one wait for the leaders of the metadata as long as it takes, since without them the node could only start
-   * again. Returns what is to start last.
+   * Lets `components` wait indefinitely for meta leaders during start-up, since failing would only restart the node. Returns a
+   * component that restores the normal timeout and must start last.
    */
   waitedForBy(components: readonly Component[]): Component {
     this.#patience.beginEndless()
@@ -190,32 +192,27 @@ export class MetaService implements MetaClient, Component {
     return { name: 'patience', start: async () => this.#patience.end(), stop: async () => {} }
   }
 
-  /** Its part of the admin API. */
   routes(): readonly ApiRoute[] {
     return topicSettingsRoutes(this.topicSettings)
   }
 
-  /** Whether all members know of replicas of logs that do not have all records. */
+  /** The `supports…` getters report whether every member runs a version with the feature. */
   get knowsPartialReplicas(): boolean {
     return this.#gate.clusterVersion >= PARTIAL_REPLICAS_SINCE
   }
 
-  /** Whether all members know of logs that are partitions. */
   get knowsPartitions(): boolean {
     return this.#gate.clusterVersion >= PARTITIONS_SINCE
   }
 
-  /** Whether all members know of archives. */
   get knowsArchives(): boolean {
     return this.#gate.clusterVersion >= ARCHIVES_SINCE
   }
 
-  /** Whether all members know of fences in logs. */
   get knowsLogFences(): boolean {
     return this.#gate.clusterVersion >= LOG_FENCES_SINCE
   }
 
-  /** Whether all members answer probes in the streams of passed messages. */
   get knowsPassingProbes(): boolean {
     return this.#gate.clusterVersion >= PASSING_PROBES_SINCE
   }
@@ -228,7 +225,7 @@ export class MetaService implements MetaClient, Component {
     return this.#nodes.register(node, nowMs)
   }
 
-  /** Lets a registration that waits for a leader end, by a rejection. */
+  /** Makes a registration that is waiting for a leader reject. */
   interruptRegistration(): void {
     this.#nodes.interrupt()
   }
@@ -326,17 +323,17 @@ export class MetaService implements MetaClient, Component {
     if (cursors > 0) this.#logger.log('info', 'removed the cursors of sessions that had ended', { sessions: cursors })
   }
 
-  /** Leadership of a group that is lost meanwhile is no reason not to serve: its next leader collects. */
+  /** Losing leadership here must not fail start-up: the next leader collects instead. */
   async #collectFirst(): Promise<void> {
     try {
       await this.#collectCursors()
     } catch (error) {
       if (!isPlatformError(error) || !LEADERSHIP_LOST.includes(error.code)) throw error
-      this.#logger.log('warn', 'what ended sessions have left stays until the next collection', { reason: error.message })
+      this.#logger.log('warn', 'cannot delete the cursors of ended sessions until the next collection', { reason: error.message })
     }
   }
 
-  /** Each part of it is done by the node that leads the group concerned. */
+  /** Collects garbage in the groups that this node leads. */
   async #collect(): Promise<void> {
     try {
       await this.#collectCursors()
@@ -345,7 +342,7 @@ export class MetaService implements MetaClient, Component {
     } catch (error) {
       if (!isPlatformError(error)) throw error
       if (this.#state === 'stopping') return
-      this.#logger.log('warn', 'what has expired stays until the next collection', { reason: error.message })
+      this.#logger.log('warn', 'cannot delete expired metadata until the next collection', { reason: error.message })
     }
     this.#scheduleCollection()
   }

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the meta service needs of a Raft group.
+// The Raft group interface that the meta service depends on.
 import type { PlatformError } from '#base/error'
 
 export interface ProposalWaiter {
-  /** The entry is applied; `reply` is what the state machine gave for it. */
+  /** The entry was applied, and the state machine returned `reply`. */
   committed(index: number, reply: unknown): void
   failed(error: PlatformError): void
 }
 
 export interface Proposer {
-  /** Of the group: its state lies under keys that begin with it. */
+  /** The group id, which prefixes the group's keys. */
   readonly id: number
-  /** Whether this node leads the group: it is the one to do what needs doing once in the cluster. May change at any time. */
+  /** Whether this node is the leader. May change at any time. */
   readonly leads: boolean
-  /** Exactly one call of the waiter follows. `data` must not change any more. */
+  /** Calls the waiter exactly once. The caller must not modify `data` afterwards. */
   propose(data: Buffer, waiter: ProposalWaiter): void
-  /** Resolves when everything committed by now is applied (R26). */
+  /** Resolves when everything committed before the call is applied locally. */
   readIndex(): Promise<void>
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads of a group's state in the store of this node. A snapshot replaces that state piece by piece: what was read meanwhile is a part of it, and
-// is not handed out, but read again when the state is whole (R41).
+// Reads a group's local state safely. Installing a snapshot is not atomic, so a read that overlaps one is discarded and repeated.
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { AppliedSignal } from '../applied-signal.ts'
 
@@ -27,7 +26,7 @@ export class ReplicaReads implements StateReads {
     return this.whole((kv) => kv.scan(range))
   }
 
-  /** What `read` gives while nothing replaces the state. It may be called more than once. */
+  /** Repeats `read` until a run does not overlap a snapshot installation. */
   async whole<T>(read: (kv: Kv) => Promise<T>): Promise<T> {
     for (;;) {
       if (this.#signal.isReplacing) await this.#replaced()

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// A hash over all changes of a group's state, in their order: replicas that have applied the same entries have the same (R51). It knows entries
-// and changes, not batches, which differ among replicas.
+// A running hash of a group's state changes, used to detect diverged replicas. It depends on entries and their writes, but not on
+// batch boundaries, which differ between replicas.
 import { writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 
-/** Hashes are remembered for multiples of this index, which is where replicas compare. */
+/** Replicas compare hashes at indexes that are multiples of this interval. */
 export const HASHED_EVERY = 64
-/** How many are remembered: a replica this far behind is compared later. */
+/** Checkpoints to keep. A replica that lags further is compared once it has caught up. */
 const REMEMBERED_MAX = 64
 const DELETED = 0xffffffff
 
 export class ChangeChain {
-  /** Undefined on a state that was begun without a chain: it cannot be compared. */
+  /** Undefined for state created before hashing was introduced, which cannot be compared. */
   #hash: number | undefined = 0
   readonly #remembered = new Map<number, number>()
   readonly #header = Buffer.alloc(8)
@@ -20,12 +20,12 @@ export class ChangeChain {
     return this.#hash
   }
 
-  /** Of the state as it was after the entry `index`; undefined when it is not remembered. */
+  /** The hash after entry `index`, if that checkpoint is still kept. */
   hashAt(index: number): number | undefined {
     return this.#remembered.get(index)
   }
 
-  /** Goes on from what is stored with the state. */
+  /** Resumes from the hash stored with the state. */
   restore(hash: number | undefined): void {
     this.#hash = hash
     this.#remembered.clear()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state machine of a meta group: gives each command to the machine that knows it, and writes what they change together with the index of
-// the last applied entry (R8).
+// The Raft state machine of a meta group. Dispatches each command to the machine for its type and stores the resulting writes
+// atomically with the applied index.
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,7 +15,7 @@ import { ChangeChain } from './change-chain.ts'
 import { DeclaredReads, Overlay } from './overlay.ts'
 import { installState, pairsOf, SNAPSHOT_FORMAT, takeSnapshot } from './snapshot.ts'
 
-/** About how much is read, applied and written at once: bounds what is in memory for it, and how long the loop is held (D13). */
+/** Soft limits per batch. They bound memory use and the time for which the event loop is blocked. */
 const BATCH_COMMANDS = 256
 const BATCH_BYTES = 1 << 18
 const BARRIER = Buffer.of(1)
@@ -23,13 +23,13 @@ const BARRIER = Buffer.of(1)
 interface Routed {
   readonly machine: Machine<unknown>
   readonly command: unknown
-  /** What must be fetched before this command is applied, for itself and for those after it. */
+  /** Reads to prefetch before this command, covering it and the commands that follow. */
   reads: DeclaredReads | undefined
 }
 
 interface Parsed {
   readonly index: number
-  /** Undefined for an entry that carries none. */
+  /** Undefined for entries that are internal to Raft. */
   readonly commands: readonly Routed[] | undefined
 }
 
@@ -77,7 +77,10 @@ export class MuxStateMachine implements StateMachine {
     for (const { machine, command } of commands) machine.validate?.(command)
   }
 
-  /** A synced write makes all before it durable. It has a key of its own: the applied index is written by `apply` alone, which may be under way. */
+  /**
+   * A synced write makes all earlier writes durable. It uses a separate key because a concurrent `apply` may be writing the applied
+   * index.
+   */
   async persist(): Promise<number> {
     const covered = this.#applied
     await this.#kv.write([{ key: this.#keys.barrier, value: BARRIER }], { sync: true })
@@ -102,7 +105,7 @@ export class MuxStateMachine implements StateMachine {
     if (formatVersion !== SNAPSHOT_FORMAT) throw this.#unknownFormat(formatVersion)
     this.#signal.beginReplacement()
     const found = decodeApplied(await installState(this.#kv, this.#keys, chunks))
-    assert(found.index === index, 'a snapshot is of the index that it is announced with')
+    assert(found.index === index, 'the snapshot has the announced index')
     this.#takeUp(found)
     this.#signal.endReplacement()
   }
@@ -145,7 +148,7 @@ export class MuxStateMachine implements StateMachine {
     this.#signal.raise(writes)
   }
 
-  /** All is fetched at once, before the first command; a command that reads a range has it fetched before its own turn, with what follows. */
+  /** Groups reads into as few prefetches as possible. A command that reads a range starts a new one, so that it sees earlier writes. */
   #declareReads(entries: readonly Parsed[]): void {
     let reads: DeclaredReads | undefined
     for (const { index, commands } of entries) {
@@ -167,7 +170,7 @@ export class MuxStateMachine implements StateMachine {
     }
   }
 
-  /** At least one entry, from the one at `from` on. */
+  /** Parses a batch of at least one entry, starting at `from`. */
   #nextBatch(entries: readonly Entry[], from: number): readonly Parsed[] {
     const batch: Parsed[] = []
     let commands = 0

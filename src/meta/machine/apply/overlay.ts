@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a batch of commands reads and writes: fetched from the store, changed in memory, written back at once.
+// The working set of a batch of commands: prefetched from the store, modified in memory and written back atomically.
 import { assert, must } from '#base/assert'
 import type { Kv, KvOperation } from '#base/port/kv'
 import { rangeOf } from '../../codec/key.ts'
@@ -8,7 +8,7 @@ import type { BoundedRange, Directory, RangeView, ReadSet, StateView } from '../
 import type { ChangeChain } from './change-chain.ts'
 import { readRange } from './range-read.ts'
 
-/** Scans that are under way at the same time: to begin one takes time of the loop. */
+/** Limits concurrent scans, because opening an iterator blocks the event loop. */
 const SCANS_MAX = 16
 
 /** Item to value. */
@@ -19,7 +19,7 @@ interface DeclaredCollection {
   readonly directory: Directory
 }
 
-/** Gathers what some commands declare. Keys are kept as latin1 text, which sorts as the bytes do. */
+/** Collects the reads that commands declare. Keys are latin1 strings, which sort in byte order. */
 export class DeclaredReads implements ReadSet {
   readonly keys = new Map<string, Buffer>()
   readonly collections = new Map<string, DeclaredCollection>()
@@ -39,13 +39,13 @@ export class DeclaredReads implements ReadSet {
   }
 }
 
-/** The state as the commands of one batch see it, one after the other. */
+/** A view of the state in which each command sees the writes of earlier commands in its batch. */
 export class Overlay implements StateView {
-  /** Told of every change, in order. */
+  /** Receives every change in order. */
   readonly #chain: ChangeChain
-  /** Declared keys, with what the batch has made of them so far. */
+  /** Current values of the declared keys. */
   readonly #values = new Map<string, Buffer | undefined>()
-  /** Declared collections, likewise. */
+  /** Current contents of the declared collections. */
   readonly #collections = new Map<string, Items>()
   readonly #writes = new Map<string, KvOperation>()
   #ranges: readonly { readonly range: BoundedRange; readonly view: RangeView }[] = []
@@ -54,7 +54,7 @@ export class Overlay implements StateView {
     this.#chain = chain
   }
 
-  /** Fetches what is declared and not here yet. Ranges replace those that were fetched before. */
+  /** Fetches declared keys and collections that are not cached yet, and replaces the cached ranges. */
   async fetch(kv: Kv, reads: DeclaredReads): Promise<void> {
     await this.#fetchValues(kv, reads.keys)
     await this.#fetchCollections(kv, reads.collections)
@@ -100,7 +100,7 @@ export class Overlay implements StateView {
 
   deleteItems(collection: Buffer): void {
     const items = this.#items(collection)
-    // In an order that does not depend on how the items came here: the chain of changes must not either.
+    // Sorted, because the state hash must not depend on the order in which items were loaded.
     for (const item of sortedNames(items)) this.#write(Buffer.concat([collection, Buffer.from(item, 'latin1')]), undefined)
     items.clear()
   }
@@ -163,7 +163,7 @@ export class Overlay implements StateView {
     if (this.#writes.size > 0) for (const { collection, into } of added) this.#addWritten(collection, into)
   }
 
-  /** What earlier commands of the batch have made of a collection that was not fetched yet. */
+  /** Applies the batch's earlier writes to a newly fetched collection. */
   #addWritten(collection: Buffer, into: Items): void {
     const prefix = collection.toString('latin1')
     for (const [name, { value }] of this.#writes) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the beginning of a range as it is after writes that have not reached the store.
+// Reads a bounded prefix of a key range, merging in writes that have not reached the store yet.
 import type { Kv, KvOperation, KvPair } from '#base/port/kv'
 import { keyAfter } from '../../codec/key.ts'
 import type { BoundedRange, RangeView } from '../state-machine.ts'

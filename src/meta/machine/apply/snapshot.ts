@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state of a group as a stream of pairs, and back. A consistent view of the store is read while applying goes on (R39).
-// Keys are without what all keys of the group begin with. The first pair is the applied record.
+// Streams a group's state to and from a snapshot. A consistent view of the store is read while entries continue to be applied. Keys
+// omit the group prefix, and the applied record comes first.
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import { encodePairs, installPairs, type StateSnapshot, type StoredPairs } from '#raft'
 import { decodeApplied } from '../../codec/applied-codec.ts'
 import { GROUP_PREFIX_BYTES, type GroupKeys } from '../../codec/key.ts'
 
-/** Of the stream. Another one may be written only when all members of the cluster know it (R55). */
+/** A new format may be written only once every member supports it. */
 export const SNAPSHOT_FORMAT = 1
 
 const READ_PAIRS = 32
@@ -30,7 +30,7 @@ async function* pagesOf(first: readonly KvPair[], iterator: KvIterator, barrier:
     yield page.filter(({ key }) => !key.equals(barrier)).map(({ key, value }) => ({ key: key.subarray(GROUP_PREFIX_BYTES), value }))
 }
 
-/** Replaces all that the group has in the store, and gives the applied record. Throws dataDamaged, after which the store holds no state. */
+/** Replaces the group's state and returns the applied record. Throws `dataDamaged` on corruption, leaving the state empty. */
 export const installState = (kv: Kv, keys: GroupKeys, chunks: AsyncIterable<Buffer>): Promise<Buffer> =>
   installPairs(kv, pairsOf(keys), chunks)
 

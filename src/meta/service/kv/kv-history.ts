@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The history of the key-value table as this node has applied it, for those who watch. What has just been applied is read once for all of them;
-// who is behind that reads pages of the store by himself. Nothing waits for a watcher, and none has anything queued for him.
+// Serves the local change history of the key-value table to watchers. Recent revisions are read once and cached; a lagging watcher
+// reads pages from the store. Nothing is queued per watcher, and a slow one blocks nobody.
 import { must } from '#base/assert'
 import type { KvEvent, KvRevision } from '#contract/client/kv-client'
 import type { AppliedSignal } from '../../applied-signal.ts'
@@ -8,19 +8,19 @@ import { type GroupKeys, revisionOfEvents } from '../../codec/key.ts'
 import { decodeEvents, decodeKvHead, firstRevisionOf } from '../../codec/kv-codec.ts'
 import type { StateReads } from '../replica-reads.ts'
 
-/** Revisions that are kept in memory, and that are read at once. One has at most about 2 MiB of events. */
+/** Cache and page limits. One revision has at most about 2 MiB of events. */
 const RECENT_MAX = 64
 const RECENT_BYTES_MAX = 1 << 22
 const PAGE_REVISIONS = 16
 
-/** All that one revision has changed, with what was before. */
+/** The events of one revision, with previous values. */
 export interface KvChange {
   readonly revision: KvRevision
   readonly events: readonly KvEvent[]
   readonly bytes: number
 }
 
-/** 'changes': without a gap from the revision that was asked for; none when it is not applied yet. */
+/** `changes` are consecutive from the requested revision, and empty if it is not applied yet. */
 export type KvHistoryPage =
   | { readonly kind: 'changes'; readonly changes: readonly KvChange[] }
   | { readonly kind: 'compacted'; readonly firstRevision: KvRevision }
@@ -50,7 +50,7 @@ export class KvHistory {
     this.#signal = signal
   }
 
-  /** A watch begins: from now on what is new is kept for it, until as many `detach`. */
+  /** Registers a watch. The cache is maintained while any watch is attached. */
   attach(): void {
     this.#watches++
     this.#stopListening ??= this.#signal.listen(() => this.#refresh())
@@ -64,7 +64,7 @@ export class KvHistory {
     this.#forget()
   }
 
-  /** Of the last change that is applied here. */
+  /** The last revision applied on this node. */
   async revision(): Promise<KvRevision> {
     return decodeKvHead(await this.#kv.get(this.#keys.kvHead)).revision
   }
@@ -80,7 +80,7 @@ export class KvHistory {
       if (revision < firstRevisionOf(head)) return { kind: 'compacted', firstRevision: firstRevisionOf(head) }
       const changes = await this.#load(revision, PAGE_REVISIONS)
       if (changes.length > 0) return { kind: 'changes', changes }
-      // It was dropped between the two reads: the head tells so now.
+      // The revision was compacted between the two reads, which the next iteration reports.
     }
   }
 
@@ -99,7 +99,7 @@ export class KvHistory {
     return { promise, cancel }
   }
 
-  /** One reading at a time; what is applied meanwhile makes another one follow. */
+  /** Runs one refresh at a time. Entries applied meanwhile trigger another. */
   #refresh(): void {
     this.#moved = true
     if (this.#refreshing) return
@@ -122,11 +122,11 @@ export class KvHistory {
         waiter.resolve()
       }
     }
-    // In the same step in which it was seen that there is nothing more: what moves from now on makes another reading begin.
+    // No await since the loop condition, so any later change starts a new refresh.
     this.#refreshing = false
   }
 
-  /** Reads what is new up to `head` for all watchers, unless it is so much that they are all behind. */
+  /** Caches revisions up to `head`. If the gap is too large, the cache restarts at `head`. */
   async #keep(head: KvRevision): Promise<void> {
     const last = this.#recent.at(-1)?.revision
     if (last === head) return

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The key-value store of this node as a service for others.
+// Exposes this node's key-value store as the MetaKv RPC service.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RpcService, RpcSink, RpcSource, UnaryHandler } from '#contract/client/cluster/rpc'
@@ -39,7 +39,7 @@ const readOptions = (stale: boolean): { readonly consistency: 'stale' | 'lineari
   consistency: stale ? 'stale' : 'linearizable',
 })
 
-/** Reads on only when what was read before has been taken. */
+/** Streams a watch to a peer, with backpressure. */
 class WatchStream implements RpcSource {
   readonly #watch: ReturnType<KvClient['watch']>
   readonly #sink: RpcSink

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The key-value store of the cluster on a node that has a replica of it. Writes and linearizable reads may be asked for on any such node; stale reads
-// and watches are answered from what this one has applied.
+// The cluster's key-value store on a node with a replica. Any such node accepts writes and linearizable reads; stale reads and watches
+// are served from local state.
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -36,7 +36,7 @@ import { KvWatcher } from './kv-watch.ts'
 
 const DEADLINE_MS = 10_000
 const RANGE_PAGE_PAIRS = 64
-/** Of one node, over all its clients. */
+/** Per node, across all clients. */
 const WATCHES_MAX = 10_000
 const NO_VALUE = Buffer.alloc(0)
 
@@ -54,9 +54,9 @@ export class KvService extends KvWrites implements KvClient {
     this.#history = new KvHistory(group.kv, group.keys, signal)
   }
 
-  /** Ends all watches: their readers go on at another node. */
+  /** Ends all watches, so that their readers fail over. */
   stop(): void {
-    this.#stopping = new PlatformError(ERROR_CODES.stopping, 'this node is stopping; watch on at another one')
+    this.#stopping = new PlatformError(ERROR_CODES.stopping, 'this node is stopping; resume the watch on another node')
     for (const watch of this.#watches) watch.interrupt()
   }
 
@@ -74,9 +74,9 @@ export class KvService extends KvWrites implements KvClient {
       checkSpan(request)
       const limit = request.limit ?? KV_LIMITS.rangePairsMax
       if (!(limit >= 1 && limit <= KV_LIMITS.rangePairsMax))
-        throw new PlatformError(ERROR_CODES.invalid, `a page has 1 to ${KV_LIMITS.rangePairsMax} items`, { detail: { limit } })
+        throw new PlatformError(ERROR_CODES.invalid, `the page limit must be 1 to ${KV_LIMITS.rangePairsMax} items`, { detail: { limit } })
       if (options.consistency !== 'stale') await this.#group.barrier()
-      // The head first: a page taken later misses nothing that its revision promises.
+      // Read the revision first, so that the page is at least as new.
       const revision = await this.#history.revision()
       return { revision, ...(await this.#group.kv.whole((kv) => this.#page(kv, request, limit))) }
     })
@@ -88,7 +88,7 @@ export class KvService extends KvWrites implements KvClient {
       const reply = await this.#submit(transactKv(transaction), options.attempt)
       if (reply.kind === 'tooLarge') {
         const text = `a transaction replaces, deletes and returns at most ${KV_LIMITS.affectedBytesMax} bytes, and deletes at most ${KV_LIMITS.affectedPairsMax} keys of a span`
-        throw new PlatformError(ERROR_CODES.tooLarge, `${text}; do less at a time`)
+        throw new PlatformError(ERROR_CODES.tooLarge, `${text}; split the transaction`)
       }
       const { succeeded, revision, results } = reply
       return { succeeded, revision, results }
@@ -99,7 +99,7 @@ export class KvService extends KvWrites implements KvClient {
     checkSpan(request)
     const { fromRevision } = request
     if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && fromRevision >= 1))
-      throw new PlatformError(ERROR_CODES.invalid, 'a watch begins at a revision from 1 on')
+      throw new PlatformError(ERROR_CODES.invalid, 'a watch must start at revision 1 or later')
     if (this.#watches.size >= WATCHES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node has ${WATCHES_MAX} watches; try another`)
     const watch = new KvWatcher(this.#history, request, {
@@ -130,7 +130,7 @@ export class KvService extends KvWrites implements KvClient {
       throw new PlatformError(ERROR_CODES.invalid, 'sessions and sequences are counted from 1')
     const reply = await this.#group.submit(inClientSession(session, sequence, this.#clock.realtime(), command))
     if (reply.kind === 'done') return reply.reply
-    const why = reply.kind === 'expired' ? 'has ended' : `has gone on beyond sequence ${sequence}`
+    const why = reply.kind === 'expired' ? 'has ended' : `has advanced past sequence ${sequence}`
     const text = `client session ${session} ${why}: whether an earlier attempt was done is unknown`
     throw new PlatformError(reply.kind === 'expired' ? ERROR_CODES.sessionExpired : ERROR_CODES.outcomeUnknown, text, {
       detail: { session, sequence },
@@ -165,4 +165,4 @@ export class KvService extends KvWrites implements KvClient {
 }
 
 const noAnswer = (deadlineMs: number): PlatformError =>
-  new PlatformError(ERROR_CODES.outcomeUnknown, `no answer of the meta group within ${deadlineMs} ms`, { detail: { deadlineMs } })
+  new PlatformError(ERROR_CODES.outcomeUnknown, `no response from the meta group within ${deadlineMs} ms`, { detail: { deadlineMs } })

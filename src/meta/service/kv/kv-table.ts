@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tables of the contract on the key-value store. This node keeps all entries of a table in memory, and follows it by a watch.
+// Implements ClusterTable and SerialTable on the key-value store. Each table is cached in memory and kept current by a watch.
 //
 //   key := 'table/' table '/' name        value := JSON {"version": 1, "entry": …}
-//   head := 'table/' table '.'            without a value; of a serial table, where it is written with every change
+//   head := 'table/' table '.'            empty; a serial table rewrites it with every change
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf } from '#base/error'
 import { Sleeper, sleep } from '#base/pace/sleep'
@@ -13,7 +13,7 @@ import type { KvAction, KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMe
 
 const VERSION = 1
 const RETRY_MS = 1_000
-/** A node that starts has so much patience with a group that has no leader. */
+/** How long the initial load waits for a leader. */
 const FIRST_MS_MAX = 60_000
 
 interface Waiter {
@@ -32,7 +32,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   readonly #head: Buffer
   /** The head and all entries. */
   readonly #span: KvSpan
-  /** Modification revision of each entry: a watch may tell again of what a page had already. */
+  /** Each entry's modification revision, used to ignore watch events that a load already covered. */
   readonly #revisions = new Map<string, KvRevision>()
   readonly #unreadable = new Set<string>()
   #headRevision: KvRevision = 0
@@ -44,7 +44,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   #watch: KvWatch | undefined
   #stopped = false
   #isInterrupted = false
-  /** Ends the pause between two attempts to read for the first time. */
+  /** Interruptible delay between attempts at the initial load. */
   readonly #sleeper: Sleeper
 
   constructor(name: string, read: (value: unknown) => Entry | undefined, kv: KvClient, clock: Clock, logger: Logger) {
@@ -55,7 +55,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     this.#sleeper = new Sleeper(clock)
     this.#logger = logger
     this.#prefix = `table/${name}/`
-    // '.' is the character before '/', and '0' the one behind it.
+    // '.' sorts immediately before '/', and '0' immediately after it.
     this.#head = Buffer.from(`table/${name}.`)
     this.#span = { gte: this.#head, lt: Buffer.from(`table/${name}0`) }
   }
@@ -96,7 +96,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
 
   async remove(name: string): Promise<boolean> {
     const { revision, deleted } = await this.#kv.delete(this.#keyOf(name))
-    // The revision of a deletion that found nothing is of a change elsewhere, of which this table is not told.
+    // A no-op delete returns the revision of an unrelated change, which this table's watch may never report.
     if (deleted > 0) await this.#reached(revision)
     return deleted > 0
   }
@@ -117,7 +117,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     follower([...this.entries.keys()])
   }
 
-  /** A `follow` that waits for a leader ends soon, by a rejection. */
+  /** Makes an initial load that is waiting for a leader reject. */
   interrupt(): void {
     this.#isInterrupted = true
     this.#sleeper.wake()
@@ -134,7 +134,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     return Buffer.from(this.#prefix + name)
   }
 
-  /** Resolves when a change is in `entries`. A table that nobody follows has none to wait for. */
+  /** Resolves when `entries` reflects the revision, or immediately if the table is not watched. */
   #reached(revision: KvRevision): Promise<void> {
     if (this.#loading === undefined || this.#stopped || revision <= this.#revision) return Promise.resolve()
     return new Promise((resolve) => {
@@ -162,7 +162,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     }
   }
 
-  /** Reads everything. Returns the names that differ from what was known. */
+  /** Reloads the table and returns the names that changed. */
   async #load(): Promise<readonly string[]> {
     const missing = new Set([...this.entries.keys(), ...this.#unreadable])
     const changed: string[] = []
@@ -184,7 +184,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
       gte = Buffer.concat([must(items.at(-1), 'a page that is not the last has a pair').key, Buffer.of(0)])
     }
     for (const name of missing) if (this.#delete(name)) changed.push(name)
-    // Later pages may be of a later revision: the watch tells those changes again, which alters nothing.
+    // Later pages may be newer. The watch replays those changes, which is harmless.
     this.#headRevision = head
     this.#release(first)
     return changed
@@ -201,7 +201,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
       } catch (error) {
         if (!isPlatformError(error)) throw error
         if (this.#stopped) return
-        this.#logger.log('warn', 'changes of a table are not seen for now, trying again', { table: this.#name, error: messageOf(error) })
+        this.#logger.log('warn', 'table watch failed, retrying', { table: this.#name, error: messageOf(error) })
         await sleep(this.#clock, RETRY_MS)
       }
     }
@@ -227,12 +227,12 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     return key.toString('utf8', this.#prefix.length)
   }
 
-  /** Whether anything has changed. */
+  /** Returns whether the entry changed. */
   #set(name: string, { value, modRevision }: KvItem): boolean {
     if ((this.#revisions.get(name) ?? 0) >= modRevision) return false
     const entry = this.#decode(value)
     if (entry === undefined) {
-      this.#logger.log('error', 'an entry of a newer version, or that is none, has no effect', { table: this.#name, name })
+      this.#logger.log('error', 'ignoring a table entry that is invalid or from a newer version', { table: this.#name, name })
       const wasKnown = this.#delete(name)
       this.#unreadable.add(name)
       return wasKnown
@@ -269,7 +269,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   }
 }
 
-/** The tables of a node, each made when it is first asked for. */
+/** Creates a node's tables and stops them together. */
 export class KvTables implements ClusterTables {
   readonly #kv: KvClient
   readonly #clock: Clock
@@ -291,13 +291,13 @@ export class KvTables implements ClusterTables {
   }
 
   #make<Entry>(name: string, read: (value: unknown) => Entry | undefined): KvTable<Entry> {
-    assert(!this.#tables.has(name), 'a table has one owner, who hands it on')
+    assert(!this.#tables.has(name), 'each table is opened once')
     const table = new KvTable(name, read, this.#kv, this.#clock, this.#logger)
     this.#tables.set(name, table as KvTable<unknown>)
     return table
   }
 
-  /** For a node that is to stop while it starts. */
+  /** Aborts initial loads when the node is stopped during start-up. */
   interrupt(): void {
     for (const table of this.#tables.values()) table.interrupt()
   }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// One watch on the key-value table. Its reader pulls: a revision is read when it is asked for, and only what is applied on this node is.
+// A pull-based watch on the key-value table. Revisions are read on demand from the local replica.
 import { assert } from '#base/assert'
 import type { KvEvent, KvItem, KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
 import type { KvChange, KvHistory } from './kv-history.ts'
 
-/** Revisions that did not concern the reader, after which it is told where it stands: far fewer than are kept. */
+/** Unrelated revisions after which a progress message is sent. Far fewer than the history retains, so that a reader can resume. */
 const PROGRESS_REVISIONS = 32
 
 export interface KvWatchOptions {
-  /** Resolves with the last revision that the watch need not tell of. */
+  /** Resolves with the revision after which the watch starts. */
   readonly start: () => Promise<KvRevision>
-  /** Why the watch must end, if it must. Thrown to the reader. */
+  /** Returns the error to throw to the reader if the watch must end. */
   readonly broken: () => Error | undefined
   readonly onClose: (watch: KvWatcher) => void
 }
@@ -19,9 +19,9 @@ export class KvWatcher implements KvWatch {
   readonly #history: KvHistory
   readonly #request: KvWatchRequest
   readonly #options: KvWatchOptions
-  /** Everything up to here has been looked at; undefined before the start. */
+  /** The last revision examined; undefined before the start. */
   #seen: KvRevision | undefined
-  /** The last one that the reader was told of. */
+  /** The last revision reported to the reader. */
   #told = 0
   #page: readonly KvChange[] = []
   #at = 0
@@ -52,7 +52,7 @@ export class KvWatcher implements KvWatch {
     this.#options.onClose(this)
   }
 
-  /** Makes a reader that waits look whether the watch is broken. */
+  /** Wakes a waiting reader so that it checks `failure`. */
   interrupt(): void {
     this.#wake?.()
   }
@@ -85,7 +85,7 @@ export class KvWatcher implements KvWatch {
     }
   }
 
-  /** Reads on, or waits until there is something to read. */
+  /** Loads the next page, or waits for the next revision. */
   async #turnPage(): Promise<KvWatchMessage | undefined> {
     const wanted = (this.#seen ?? 0) + 1
     const page = await this.#history.read(wanted)
@@ -108,7 +108,7 @@ export class KvWatcher implements KvWatch {
   }
 
   #messageOf({ revision, events }: KvChange): KvWatchMessage | undefined {
-    assert(revision === (this.#seen ?? 0) + 1, 'a watch tells of revisions in order and without a gap')
+    assert(revision === (this.#seen ?? 0) + 1, 'a watch reports revisions in order and without a gap')
     this.#seen = revision
     const { previousValues = false } = this.#request
     const own = events.filter(({ item }) => this.#concerns(item))

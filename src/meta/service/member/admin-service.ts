@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Members and leaders of the groups of this node, and where members are reached: for its administrators, and as a service for other nodes.
+// The MetaAdmin service: inspects and changes group membership, leadership and member addresses, locally and over RPC.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
@@ -8,20 +8,20 @@ import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, NodeH
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../../wire/admin-wire.ts'
 
-/** What is administered: a Raft group, as far as that takes. */
+/** The administrative operations of a Raft group. */
 export interface AdministeredGroup {
   readonly id: number
   status(): Omit<MetaGroupStatus, 'group'>
-  /** Members as of all that was committed at the time of the call, learners and those on their way out included. Rejects when no majority confirms it. */
+  /** A linearizable read of the members, including learners and outgoing voters. Rejects without a quorum. */
   currentMembers(): Promise<readonly NodeId[]>
   changeMembers(change: MemberChange, nodes: readonly NodeId[]): Promise<void>
   transferLeadership(to: NodeId): Promise<void>
 }
 
-/** A log: its group follows the members of the metadata by itself. */
+/** A log's group, whose membership is managed automatically. */
 export type KeptGroup = Pick<AdministeredGroup, 'id' | 'status' | 'transferLeadership'>
 
-/** The logs of messages, as of now. */
+/** This node's current message logs. */
 export interface AdministeredLogs {
   readonly groups: () => readonly KeptGroup[]
   readonly drop: MetaAdminClient['dropLog']
@@ -30,19 +30,17 @@ export interface AdministeredLogs {
 const NO_LOGS: AdministeredLogs = {
   groups: () => [],
   drop: async (group) => {
-    throw new PlatformError(ERROR_CODES.invalid, `this node has no logs, and can't give up group ${group}`)
+    throw new PlatformError(ERROR_CODES.invalid, `this node has no logs and cannot drop group ${group}`)
   },
 }
 
-/** Where members are reached. */
 export type AdministeredMembers = Pick<MetaAdminClient, 'members' | 'setAddress' | 'removeAddress'>
 
-/** Which nodes there are, and what is theirs to do. */
 export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain'>
 
 const NO_NODES: AdministeredNodes = {
-  admitBroker: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node lets nobody in; ask another one')),
-  drain: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node drains nobody; ask another one')),
+  admitBroker: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot admit brokers; try another node')),
+  drain: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot drain nodes; try another node')),
 }
 
 export class AdminService implements MetaAdminClient {
@@ -53,7 +51,7 @@ export class AdminService implements MetaAdminClient {
   readonly #nodes: AdministeredNodes
   readonly #health: (() => NodeHealth) | undefined
 
-  /** `numbers`: what must be the same on all nodes, as this one has it. */
+  /** `numbers` holds this node's values of the settings that must be equal on all nodes. */
   constructor(
     groups: readonly AdministeredGroup[],
     members: AdministeredMembers,

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps this node connected to the members there are: follows the addresses in the metadata, and puts there what it knows and they lack. A node registers here, too,
-// so that all know which version its program has (R55).
+// Registers this node and keeps the transport's peer list in sync with the member addresses in the metadata. Also publishes configured
+// addresses that the metadata lacks.
 //
-// What meta_addrs of this node says of an address counts more than what the metadata says: when all nodes have moved, there is nobody to change the metadata.
+// An address in meta_addrs overrides the stored one: if all nodes have moved, no quorum exists to update the metadata.
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -14,25 +14,25 @@ import type { BrokerIdentity } from '#contract/record/session'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import type { MetaService } from '../meta-service.ts'
 
-/** Between a change of the metadata and the look at it: a busy store is not looked at after each write. */
+/** Coalesces refreshes, so that a busy store is not scanned after every write. */
 const LOOK_MS = 100
-/** After an attempt to announce the own address that failed. */
+/** Delay after a failed address announcement. */
 const RETRY_MS = 5000
 
-/** The addresses that a node remembers, so that it finds the others before they have elected a leader. */
+/** Locally persisted peer addresses, which let a node reach its peers before a leader is elected. */
 export interface AddressBook {
   readonly addresses: ReadonlyMap<NodeId, string>
-  /** Replaces them. Resolves when it is durable. */
+  /** Replaces the addresses and resolves when they are durable. */
   rememberAddresses(addresses: ReadonlyMap<NodeId, string>): Promise<void>
 }
 
 export interface MemberDirectoryOptions {
-  /** Without one, nothing is remembered. */
+  /** Undefined disables persistence. */
   readonly book: AddressBook | undefined
   readonly transport: Pick<PeerTransport, 'setPeers'>
-  /** Of the group of the metadata. */
+  /** The root metadata group's signal. */
   readonly signal: AppliedSignal
-  /** The members of that group, learners included. */
+  /** The root metadata group's members, including learners. */
   readonly members: () => readonly NodeId[]
 }
 
@@ -51,12 +51,12 @@ export class MemberDirectory implements Component {
   #timer: Timer | undefined
   #retry: Timer | undefined
   #looking: Promise<void> | undefined
-  /** Something may have changed since the look that is under way began. */
+  /** The metadata may have changed since the current refresh started. */
   #isDue = false
   #isAnnouncing = false
   readonly #stopListening: () => void
 
-  /** Peers that were remembered or are configured are connected to from now on. */
+  /** Starts connecting to persisted and configured peers immediately. */
   constructor(
     ports: Pick<Ports, 'clock' | 'logger' | 'crash'>,
     { nodeId, metaAddrs }: Config,
@@ -73,24 +73,24 @@ export class MemberDirectory implements Component {
     this.#stopListening = options.signal.listen(() => this.#lookSoon())
   }
 
-  /** The nodes that there is an address of, but for this one. */
+  /** All other nodes with a known address. */
   get others(): readonly NodeId[] {
     return [...this.#peers.keys()]
   }
 
-  /** Rejects with dataVersion when the cluster has left this program behind. */
+  /** Rejects with `dataVersion` if the cluster version is newer than this program. */
   async start(): Promise<void> {
     await this.register()
     this.#lookSoon()
   }
 
-  /** Begins another life of this node. */
+  /** Starts a new incarnation of this node. */
   async register(): Promise<BrokerIdentity> {
     this.#life = await this.#meta.registerNode(this.#self, this.#ports.clock.realtime())
     return this.#life
   }
 
-  /** The one that was begun last. */
+  /** The current incarnation. */
   get life(): BrokerIdentity {
     return must(this.#life, 'a node has registered when it has started')
   }
@@ -128,7 +128,7 @@ export class MemberDirectory implements Component {
     const members = this.#options.members()
     const isMember = members.includes(this.#self)
     const known = new Map([...this.#remembered, ...stored, ...this.#configured])
-    // Who is removed is connected to no more. A node that is no member yet does not know who is.
+    // Disconnect from removed nodes. A node that has not joined yet does not know the membership and keeps all peers.
     const peers = isMember ? new Map([...known].filter(([node]) => members.includes(node) || stored.has(node))) : known
     this.#connect(peers)
     if (!isMember) return
@@ -140,7 +140,7 @@ export class MemberDirectory implements Component {
     const peers = new Map([...addresses].filter(([node]) => node !== this.#self).sort(([a], [b]) => a - b))
     if (isSame(peers, this.#peers)) return
     this.#peers = peers
-    this.#ports.logger.log('info', 'the other nodes', { addresses: [...peers].map(([node, address]) => `${node}=${address}`).join(',') })
+    this.#ports.logger.log('info', 'peer addresses updated', { addresses: [...peers].map(([node, address]) => `${node}=${address}`).join(',') })
     this.#options.transport.setPeers(peers)
   }
 
@@ -150,10 +150,7 @@ export class MemberDirectory implements Component {
     await this.#options.book?.rememberAddresses(addresses)
   }
 
-  /**
-   * Every node knows its own address best, and tells the others, who may not have it in their configuration; also that of a member which could not do so
-   * yet. Nobody waits for it.
-   */
+  /** Publishes in the background this node's own address, and the configured address of any member that has none stored. */
   #announce(stored: ReadonlyMap<NodeId, string>, members: readonly NodeId[]): void {
     const isNews = (node: NodeId, address: string): boolean =>
       node === this.#self ? stored.get(node) !== address : members.includes(node) && !stored.has(node)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the members of the cluster are reached, and which versions their programs have announced. Who is a member is the configuration of the groups.
+// Reads and updates member addresses and announced versions. Reads use the local replica and may be stale.
 import { isNodeAddress } from '#base/address'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -24,7 +24,6 @@ export class MemberService {
     this.#nodes = nodes
   }
 
-  /** As this node has applied it. */
   async members(): Promise<MetaMembers> {
     const { kv, keys } = this.#group
     const addresses = await this.addresses()
@@ -38,7 +37,7 @@ export class MemberService {
     return { clusterVersion: decodeClusterVersion(await kv.get(keys.clusterVersion)), members }
   }
 
-  /** The latest life of each node that has ever registered, as this node has applied them. */
+  /** The latest incarnation of every node that has ever registered. */
   async lives(): Promise<readonly BrokerIdentity[]> {
     const lives: BrokerIdentity[] = []
     await scanRange(this.#group.kv, this.#group.keys.nodes(), ({ key, value }) => {
@@ -48,7 +47,6 @@ export class MemberService {
     return lives
   }
 
-  /** As this node has applied them. */
   async addresses(): Promise<ReadonlyMap<NodeId, string>> {
     const addresses = new Map<NodeId, string>()
     await scanRange(this.#group.kv, this.#group.keys.members(), ({ key, value }) => {
@@ -59,11 +57,11 @@ export class MemberService {
   }
 
   async setAddress(node: NodeId, address: string): Promise<void> {
-    if (!isNodeAddress(address)) throw new PlatformError(ERROR_CODES.invalid, `"${address}" is no address of a node: give host:port`)
+    if (!isNodeAddress(address)) throw new PlatformError(ERROR_CODES.invalid, `"${address}" is not a node address: expected host:port`)
     await this.#group.submit(setMember(node, address))
   }
 
-  /** What the others know may be more than what the one that leaves did (R55). */
+  /** Also tries to raise the cluster version, which the departing node may have been holding back. */
   async removeAddress(node: NodeId): Promise<void> {
     await this.#group.submit(removeMember(node))
     await this.#nodes.raiseClusterVersion()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Registers this node, and keeps the cluster version: the lowest of what the members have announced when they registered (R55).
+// Registers this node and maintains the cluster version: the lowest program version that the members have announced.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -22,7 +22,7 @@ export class NodeService {
   #reading = false
   #moved = false
 
-  /** `members`: all nodes of the cluster, learners included; without it they are those that have ever registered. */
+  /** `members` includes learners. It defaults to every node that has ever registered. */
   constructor(
     group: GroupClient,
     gate: VersionGate,
@@ -41,14 +41,14 @@ export class NodeService {
     this.#stopListening()
   }
 
-  /** Lets a registration that is under way end, by a rejection with stopping. */
+  /** Makes a pending registration reject with `stopping`. */
   interrupt(): void {
     this.#isInterrupted = true
   }
 
   /**
-   * Tried until it is done or the service stops: a registration that was done twice skips a boot epoch, which harms nobody. `nowMs` tells it from those of earlier lives, so
-   * that one of which no answer came in time is found: in a cluster that is slow for long, none may ever come in time.
+   * Retries until it succeeds or the service stops; a duplicate merely skips a boot epoch. `nowMs` identifies this registration, so an
+   * attempt that timed out but committed is recognized. In a persistently slow cluster every attempt may time out.
    */
   async register(node: number, nowMs: number): Promise<BrokerIdentity> {
     for (let isFirst = true; ; isFirst = false) {
@@ -66,7 +66,7 @@ export class NodeService {
     }
   }
 
-  /** What is known here of a registration of this life that was done. */
+  /** Looks for this registration in the local replica. */
   async #registered(node: number, nowMs: number): Promise<RegisterReply | undefined> {
     const { kv, keys } = this.#group
     const stored = await kv.get(keys.node(node))
@@ -76,7 +76,7 @@ export class NodeService {
     return { bootEpoch, clusterVersion: decodeClusterVersion(await kv.get(keys.clusterVersion)) }
   }
 
-  /** Proposes the lowest version that all members have announced, when it is above the one in force. For when a member has come, gone or restarted. */
+  /** Raises the cluster version to the lowest announced version, if that is higher. Call after a member joins, leaves or restarts. */
   async raiseClusterVersion(): Promise<void> {
     await this.#group.barrier()
     const announced = new Map<number, number>()
@@ -91,7 +91,7 @@ export class NodeService {
       this.#gate.raise(await this.#group.submit(raiseClusterVersion(known, members)))
   }
 
-  /** Another node may have raised it. There is nothing to look for once it is as high as this program. */
+  /** Picks up a cluster version raised by another node, until it equals this program's version. */
   #follow(): void {
     this.#moved = true
     if (this.#reading || this.#gate.clusterVersion >= this.#gate.programVersion) return
@@ -108,5 +108,5 @@ export class NodeService {
   }
 }
 
-/** The group has no leader for longer than a call waits, or what became of the call is not known. */
+/** The group had no leader, or the outcome is unknown. */
 const UNSETTLED: readonly unknown[] = [ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.outcomeUnknown]

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds out that this node was removed from the cluster, which nobody tells a node that was away, and ends the process then: it would wait for ever.
+// Detects that this node was removed from the cluster and exits. A node removed while offline is never notified and would wait
+// forever.
 //
-// Only a group without a leader, or without this node, is a reason to ask. What counts is the answer of a member that a majority has just confirmed, so neither a removal that is not committed yet nor a
-// minority that was left behind can end a node that belongs to the cluster. The first such answer is a reason of /health/ready, the second one ends the process.
+// Peers are queried only while some group has no leader or excludes this node. Their responses are confirmed by a quorum, so neither
+// an uncommitted removal nor a stale minority can stop a valid member. The first 'removed' response fails /health/ready; the second
+// ends the process.
 import type { Component } from '#base/component'
 import { errorOf, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -16,12 +18,12 @@ const LOOK_MS = 2_000
 
 export interface RemovalWatchOptions {
   readonly self: NodeId
-  /** A group has no leader that this node knows, or does not have this node. */
+  /** Whether some group has no known leader or excludes this node. */
   readonly isLeftOut: () => boolean
-  /** Whom there is to ask. */
+  /** The peers to query. */
   readonly others: () => readonly NodeId[]
   readonly ask: (node: NodeId) => Pick<MetaAdminClient, 'standing'>
-  /** Told when it turns out that this node was removed, before the process ends; and when that is not so after all. */
+  /** Called with true when a removal is detected, before the process exits, and with false if the next check contradicts it. */
   readonly tell: (isRemoved: boolean) => void
 }
 
@@ -32,7 +34,7 @@ export class RemovalWatch implements Component {
   #timer: Timer | undefined
   #looking: Promise<void> = Promise.resolve()
   #isStopped = false
-  /** Counts those who were asked, so that each has its turn. */
+  /** Round-robin counter for choosing a peer. */
   #asked = 0
   #removal: string | undefined
 
@@ -92,7 +94,7 @@ export class RemovalWatch implements Component {
   }
 }
 
-/** Undefined when the other one does not know: it is out of reach, has no majority, or runs a release that can't tell. */
+/** Undefined if the peer is unreachable, has no quorum or does not support the call. */
 async function standingBy(
   admin: Pick<MetaAdminClient, 'standing'>,
   node: NodeId,

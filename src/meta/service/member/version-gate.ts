@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds back commands that not all members of the cluster know (R55). The cluster version is committed state of the metadata group; this node may
-// see it late, and then it holds back a command for longer than it has to.
+// Rejects commands that some member does not support yet. This node may learn of a raised cluster version late, which only makes the
+// gate more conservative.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { CLUSTER_VERSION_FIRST } from '../../codec/cluster-version-codec.ts'
@@ -23,7 +23,7 @@ export class VersionGate {
     return this.#clusterVersion
   }
 
-  /** Throws dataVersion when the cluster has left this program behind: its next entry may be one that stops the process. */
+  /** Throws `dataVersion` if the cluster version is newer than this program, which might be unable to apply the next entry. */
   raise(clusterVersion: number): void {
     if (clusterVersion > this.#program.version) {
       const text = `the cluster runs at version ${clusterVersion}, this program knows ${this.#program.version}; run a newer one`

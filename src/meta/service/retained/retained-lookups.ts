@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the retained messages of single topics in one group. Most filters have no wildcard, and a fleet that connects brings thousands at once: those that
-// wait share their trips to the store, and the message of a topic that several want. Heads are read first, since they tell how many bodies may be in memory together.
+// Batches and deduplicates exact-topic lookups of retained messages in one group. Most filters have no wildcard, and a reconnecting
+// fleet sends thousands at once. Heads are read first, because their sizes determine how many bodies to load together.
 import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import type { LoopShare } from '#base/pace/loop-share'
@@ -9,9 +9,9 @@ import { type GroupKeys, TENANT_DEFAULT } from '../../codec/key.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
 import type { StateReads } from '../replica-reads.ts'
 
-/** A read of bodies ends with the one by which it has this many bytes. */
+/** Soft limit on the bodies loaded by one read. */
 export const READ_BYTES = 1 << 18
-/** Of one read. All who asked for them go on in one turn of the loop. */
+/** Lookups per batch. Their callers all resume in the same event-loop turn. */
 const TOPICS_MAX = 128
 
 interface Lookup {
@@ -39,7 +39,7 @@ export class RetainedLookups {
     this.#keys = keys
   }
 
-  /** Undefined when the topic has none. One that has expired is found until it is collected. */
+  /** Undefined if the topic has no retained message. May return an expired message that is not collected yet. */
   find(topic: string): Promise<RetainedValue | undefined> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ topic, resolve, reject })
@@ -51,7 +51,7 @@ export class RetainedLookups {
 
   async #answerAll(): Promise<void> {
     while (this.#waiting.size > 0) {
-      const lookups = Array.from({ length: Math.min(this.#waiting.size, TOPICS_MAX) }, () => must(this.#waiting.shift(), 'so many wait'))
+      const lookups = Array.from({ length: Math.min(this.#waiting.size, TOPICS_MAX) }, () => must(this.#waiting.shift(), 'the queue is not empty'))
       try {
         await this.#answer(lookups)
       } catch (error) {
@@ -88,7 +88,7 @@ export class RetainedLookups {
     for (const [at, { topic, lookups }] of found.entries()) {
       const value = bodies[at] && decodeBody(topic, bodies[at])
       for (const { resolve } of lookups) {
-        // Each sends the message as soon as it has it.
+        // Each caller sends the message immediately, so yield after READ_BYTES.
         if (bytes >= READ_BYTES) {
           bytes = 0
           await this.#share.enter()

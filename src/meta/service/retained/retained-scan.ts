@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goes through the retained heads that match a filter, in the order of their topics, and leaps over what cannot match: `+/x/#` costs two reads for each first
-// level, however many topics lie between.
+// Skip scan over the retained messages that match a filter, in topic order. `+/x/#` costs two reads per first level, however many
+// topics lie in between.
 import type { Kv, KvPair } from '#base/port/kv'
 import { matches } from '#base/topic-filter'
 import { type GroupKeys, keyAfter, topicOfKey } from '../../codec/key.ts'
 import type { StateReads } from '../replica-reads.ts'
 
-/** Pairs of one read: few after a read in which nothing matched, since the next leap may be near, and more as long as something does. */
+/** Pages grow while topics match. They shrink after a page without a match, because another seek is likely. */
 const PAGE_PAIRS_MIN = 32
 const PAGE_PAIRS_MAX = 500
 
@@ -16,7 +16,7 @@ const AFTER_CHILDREN = Buffer.of(1)
 /** A leading wildcard matches no topic that begins with '$' [MQTT-4.7.2-1]; '%' is the next character. */
 const AFTER_SERVER_TOPICS = '%'
 
-/** Calls `visit` for each match after the topic `after`, until it returns false, which is expected at about `count`. Writes may come between the reads. */
+/** Visits each match after the topic `after` until `visit` returns false. `count` is a page size hint. Writes may occur between pages. */
 export async function scanRetained(
   kv: StateReads,
   keys: GroupKeys,
@@ -58,12 +58,12 @@ export async function scanRetained(
   }
 }
 
-/** Bodies taken out of an iterator at a time, as long as they are small. The first one tells: a page of large ones must not read many that it has no room for. */
+/** Bodies fetched per iterator step. The step starts at one and adapts to their size, to avoid reading far beyond the byte limit. */
 const STEP_PAIRS_MAX = 16
 
 /**
- * Calls `visit` for the bodies below a prefix, in the order of their topics, after the topic `after`: at least for one, until there are as many, or as many
- * bytes, as the limit says. True when there are no more. `filter` is the prefix and '#'.
+ * Visits the bodies that match `prefix/#` in topic order, starting after `after`, until a limit is reached but at least once. Returns
+ * true if no more remain.
  */
 export async function scanSubtree(
   kv: Pick<Kv, 'iterate'>,
@@ -104,20 +104,20 @@ export async function scanSubtree(
   return read(Buffer.compare(resumed, gte) > 0 ? resumed : gte)
 }
 
-/** A place among topics: the topic of these levels, or what comes after it and everything below it. */
+/** A position in topic order: the topic itself or, with `pastChildren`, the end of its subtree. */
 interface Place {
   readonly levels: readonly string[]
   readonly pastChildren: boolean
 }
 
-/** The first place after a topic that does not match at which one that matches can be; undefined when there is none. */
+/** Given a topic that does not match, returns the next position at which a match is possible, if any. */
 export function nextCandidate(filter: readonly string[], topic: readonly string[]): Place | undefined {
   if (topic[0]?.startsWith('$') === true && (filter[0] === '+' || filter[0] === '#'))
     return { levels: [AFTER_SERVER_TOPICS], pastChildren: false }
   let lastPlus = -1
   for (const [at, wanted] of filter.entries()) {
     const level = topic[at]
-    // Too short: what follows are the topics below it.
+    // The topic is shorter than the filter: continue with its children.
     if (level === undefined) return { levels: [...topic, wanted === '+' ? '' : wanted], pastChildren: false }
     if (wanted === '+') lastPlus = at
     else if (wanted !== level) {
@@ -126,6 +126,6 @@ export function nextCandidate(filter: readonly string[], topic: readonly string[
       return lastPlus === -1 ? undefined : { levels: topic.slice(0, lastPlus + 1), pastChildren: true }
     }
   }
-  // Too long: everything below the length of the filter is.
+  // The topic is longer than the filter: skip the whole subtree.
   return { levels: topic.slice(0, filter.length), pastChildren: true }
 }

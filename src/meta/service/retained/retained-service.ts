@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retained view over all data groups. A topic lies in the group that it hashes to; a wildcard asks them all and merges by topic.
+// Retained messages, sharded across the data groups by topic hash. A wildcard query reads every group and merges by topic.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { LoopShare } from '#base/pace/loop-share'
@@ -14,17 +14,17 @@ import type { GroupClient } from '../group-client.ts'
 import { READ_BYTES, RetainedLookups } from './retained-lookups.ts'
 import { scanRetained, scanSubtree } from './retained-scan.ts'
 
-/** Bounds of one command that stores values. */
+/** Limits per `retain` command. */
 const COMMAND_WRITES_MAX = 256
 const COMMAND_BYTES = 1 << 17
-/** Mean size from which messages are large. */
+/** Above this mean message size, heads are read before bodies. */
 const LARGE_BYTES = 1 << 14
 const COLLECT_DUES_MAX = 500
 
-/** Read from each of several groups beyond its even part of a page: topics do not fall on groups evenly. */
+/** Extra matches read from each group beyond its even share of a page, because topics are not evenly distributed. */
 const SHARE_SLACK = 16
 
-/** A retained message that matches. Its body may be still to be read. */
+/** A matching retained message, whose body may not be loaded yet. */
 interface Match {
   readonly group: GroupClient
   readonly key: Buffer
@@ -33,10 +33,10 @@ interface Match {
   readonly body: Buffer | undefined
 }
 
-/** What a group has after some topic, in order. */
+/** One group's matches, in topic order. */
 interface Part {
   readonly matches: readonly Match[]
-  /** There is nothing after them. */
+  /** The group has no further matches. */
   readonly ended: boolean
 }
 
@@ -49,7 +49,7 @@ export class RetainedService {
   readonly #groups: readonly GroupClient[]
   readonly #counts: readonly AppliedCount[]
   readonly #bytes: readonly AppliedCount[]
-  /** Every SUBSCRIBE needs one, and a follower has room for only so many questions to its leader. */
+  /** Read barriers are shared: every SUBSCRIBE needs one, and a follower limits its pending ReadIndex requests. */
   readonly #barriers: readonly SharedCall<void>[]
   readonly #lookups: readonly RetainedLookups[]
 
@@ -69,12 +69,12 @@ export class RetainedService {
     for (const count of [...this.#counts, ...this.#bytes]) count.stop()
   }
 
-  /** Retained messages there are, those counted that have expired and are not collected yet. */
+  /** The number of retained messages, including expired ones that are not collected yet. */
   count(): number {
     return sumOf(this.#counts)
   }
 
-  /** Bytes of their payloads and headers, and of what is stored with them. */
+  /** Their stored size, including headers and overhead. */
   bytes(): number {
     return sumOf(this.#bytes)
   }
@@ -104,17 +104,17 @@ export class RetainedService {
     }
   }
 
-  /** In the order of pages. */
+  /** Compares in key order. */
   #isAtOrBefore(topic: string, other: string): boolean {
     const { keys } = must(this.#groups[0], 'there is a data group')
     return keys.retainedHead(TENANT_DEFAULT, topic).compare(keys.retainedHead(TENANT_DEFAULT, other)) <= 0
   }
 
   async #readMatches(query: Query, after: string | undefined, count: number): Promise<RetainedPage> {
-    assert(count > 0, 'a page has room for a message')
+    assert(count > 0, 'the page size is positive')
     const groups = this.#groups
     const share = groups.length === 1 ? count : Math.min(count, Math.ceil(count / groups.length) + SHARE_SLACK)
-    // Several groups are read for a page, and of large messages what most of them have would be read in vain: their heads tell which ones come first.
+    // With large messages, most bodies read from several groups would not fit in the page. Select by heads first.
     const areLarge = groups.length > 1 && this.bytes() > LARGE_BYTES * this.count()
     const readPart = isSubtree(query.filter) && !areLarge ? bodiesIn : matchesIn
     let from = after
@@ -156,7 +156,7 @@ export class RetainedService {
 
 const sumOf = (counts: readonly AppliedCount[]): number => counts.reduce((sum, { value }) => sum + value, 0)
 
-/** Submits the writes in commands that are not too large. */
+/** Splits the writes into commands of bounded size and submits them. */
 function retainIn(group: GroupClient, writes: readonly RetainedWrite[], nowMs: number): Promise<unknown>[] {
   const done: Promise<unknown>[] = []
   let from = 0
@@ -171,10 +171,10 @@ function retainIn(group: GroupClient, writes: readonly RetainedWrite[], nowMs: n
   return done
 }
 
-/** Every topic in the range of the filter matches it, but for those that begin with '$' [MQTT-4.7.2-1]. */
+/** Whether every topic in the filter's key range matches, except those starting with '$' [MQTT-4.7.2-1]. */
 const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
 
-/** The matches up to the first topic behind which a group may have more. */
+/** Merges the groups' matches, up to the first topic after which some group may have unread ones. */
 function merge(parts: readonly Part[]): Match[] {
   if (parts.length === 1) return [...must(parts[0], 'there is one').matches]
   let horizon: Buffer | undefined
@@ -198,7 +198,7 @@ async function matchesIn(group: GroupClient, query: Query, after: string | undef
   return { matches: found, ended: found.length < count }
 }
 
-/** Up to `count` bodies below a prefix, at least one. All of them match, so the heads would tell nothing. */
+/** Reads up to `count` bodies under a prefix directly. All of them match, so the heads are not needed. */
 function bodiesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<Part> {
   const limit = { count, bytes: READ_BYTES }
   return group.kv.whole(async (kv) => {
@@ -218,7 +218,7 @@ function firstPage(matches: readonly Match[], countMax: number): readonly Match[
   return matches.slice(0, count)
 }
 
-/** A message that was removed since its head was read is left out; one that was replaced is newer, which is as good. */
+/** Omits messages deleted since their heads were read. A replaced message yields its newer value. */
 async function readBodies(page: readonly Match[]): Promise<readonly RetainedValue[]> {
   const read = await readMissing(page.filter(({ body }) => body === undefined))
   const values: RetainedValue[] = []
