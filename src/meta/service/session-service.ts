@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions and their cursors, which lie in different groups: sessions by client, cursors by the uid of the session.
+// MQTT sessions and their cursors. Sessions are sharded across the data groups by client id, cursors across the offset groups by uid.
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
@@ -41,9 +41,9 @@ import type { VersionGate } from './member/version-gate.ts'
 import type { WatchedTable } from './state-watch-service.ts'
 import { readSession, readSharedMembers } from './stored-sessions.ts'
 
-/** Sessions in one command that saves or forgets cursors: bounds the size of a command. */
+/** Bounds the size of a command that saves or deletes cursors. */
 const COMMAND_SESSIONS_MAX = 256
-/** Attempts to open a session, when nobody tells what became of them. */
+/** Attempts to open a session while the outcome remains unknown. */
 const OPENINGS_MAX = 5
 /** `isRecovered`: see `OpenedSession`. */
 type Opening = command.OpenReply & { readonly isRecovered?: true }
@@ -58,12 +58,12 @@ export class SessionService {
   readonly #logger: Logger
   readonly #share: LoopShare
   readonly #gate: Pick<VersionGate, 'refusal'>
-  /** Offset groups whose leftovers were collected under this leadership: a crash of this process is what would leave more. */
+  /** Offset groups whose orphaned cursors were collected during this leadership. Only a crash leaves new ones. */
   readonly #collected = new Set<GroupClient>()
 
-  /** Of the last session that this node has opened in each group: epochs of a group only rise. */
+  /** The highest epoch returned to this node by each group. */
   readonly #lastEpochs = new Map<GroupClient, number>()
-  /** Of the last session that any node has opened in each group, as far as this replica has applied. */
+  /** The highest epoch applied by the local replica of each group. */
   readonly #appliedEpochs: ReadonlyMap<GroupClient, AppliedCount>
 
   constructor(
@@ -96,13 +96,13 @@ export class SessionService {
 
   async openOwn(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession> {
     const own = command.openOwnSession(request, claim)
-    // While the cluster is upgraded, sessions are nobody's.
+    // Sessions are not bound to users until all members support it.
     if (this.#gate.refusal(own) !== undefined) return this.open(request, displace)
     const reply = await this.#submitOpening(request, own)
     return 'foreign' in reply ? reply : this.#opened(request, reply, displace)
   }
 
-  /** An opening of which the group has not said what became of it is looked for, and tried again when it was not done. */
+  /** Submits an open. If the outcome is unknown, checks whether it was applied and retries if not. */
   async #submitOpening<Reply extends command.OpenReply | ForeignSession>(
     request: OpenSessionRequest,
     opening: Command<Reply>,
@@ -115,20 +115,21 @@ export class SessionService {
         if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPENINGS_MAX) throw error
         await this.#passBehind(request)
         const found = await this.#openingAfter(epochBefore, request)
-        // Others have opened the session since, perhaps after this opening: it must not be taken from them. Or they may have ended it, and published its will.
+        // Another broker has opened the session, possibly after this attempt, or has ended it and published its will message. A retry
+        // must not take it back.
         if (found === 'others') throw error
         if (found !== undefined) return found
       }
     }
   }
 
-  /** The last epoch that the group has given, to any node, as far as is known here: an opening that is submitted now gets a higher one. */
+  /** The highest epoch known to be assigned. An open submitted now gets a higher one. */
   #epochBefore(group: GroupClient): number {
-    // The reply to an opening may be ahead of the replica of this node.
+    // A reply can be ahead of the local replica.
     return Math.max(this.#appliedEpochs.get(group)?.value ?? 0, this.#lastEpochs.get(group) ?? 0)
   }
 
-  /** Commands reach the log of a group in their order, so once this one is done no earlier one is still on its way. A read would not wait for those. */
+  /** Commits a no-op. Commands reach the log in order, so no earlier one is in flight afterwards; a read barrier would not ensure that. */
   async #passBehind(key: SessionKey): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -140,15 +141,15 @@ export class SessionService {
     }
   }
 
-  /** Whether the opening that gave the session its epoch has begun it. */
+  /** Whether the session is still in the epoch that created it. */
   #hasBegunWith({ uid, epoch }: Pick<Session, 'uid' | 'epoch'>, key: SessionKey): boolean {
     return uid === uidOfOpening(epoch, this.#data.indexOf(this.#groupOf(key)), this.#data.length)
   }
 
-  /** What an opening of this broker has made of the session; undefined when nobody has opened it, or when to open it again does no harm. */
+  /** Reconstructs the reply to an open with an unknown outcome. Returns undefined if retrying is safe. */
   async #openingAfter(epoch: number, request: OpenSessionRequest): Promise<Opening | 'others' | undefined> {
     const group = this.#groupOf(request)
-    // The reply to a command may be ahead of the replica of this node.
+    // A reply can be ahead of the local replica.
     await group.barrier()
     const record = await group.kv.get(group.keys.session(request))
     const session = record && decodeSession(record)
@@ -157,7 +158,7 @@ export class SessionService {
     this.#lastEpochs.set(group, Math.max(this.#lastEpochs.get(group) ?? 0, session.epoch))
     if (!isSame(session.owner, request.owner)) return 'others'
     if (!isAsAsked(session, request)) {
-      // An earlier connection has asked for it, which was refused for want of an answer: nobody may get its will.
+      // This open belongs to an earlier connection that was refused after a timeout. Its will message must not be published.
       await group.submit(command.takeWill(request, session.uid, session.epoch))
       return undefined
     }
@@ -169,7 +170,7 @@ export class SessionService {
     return { session, present: !this.#hasBegunWith(session, request), previous: undefined, isRecovered: true, subscriptions }
   }
 
-  /** Whether the group has opened any session since. One that has ended leaves no other trace. */
+  /** Whether the group has opened any session after `epoch`. An ended session leaves no other trace. */
   async #hasOpenedAfter(epoch: number, group: GroupClient): Promise<boolean> {
     return decodeCount(await group.kv.get(group.keys.sessionCounter)) > epoch
   }
@@ -224,7 +225,7 @@ export class SessionService {
     return fenced.flatMap((uids) => uids ?? NONE)
   }
 
-  /** Pages in the order of (tenant, client id), by the order of their UTF-8. */
+  /** Returns a page ordered by the UTF-8 bytes of (tenant, client id). */
   async list(after: SessionKey | undefined, count: number): Promise<readonly Session[]> {
     const pages = await Promise.all(this.#data.map((group) => this.#page(group, after, count)))
     const merged = pages.length === 1 ? must(pages[0], 'there is a data group') : pages.flat().sort((a, b) => compareSuffix(a.key, b.key))
@@ -244,9 +245,8 @@ export class SessionService {
   }
 
   /**
-   * Removes cursors whose session has ended, which a crash between the two writes leaves behind. Harmless while sessions come and go: a cursor seen
-   * first belongs to a session that began before, and is found by the scan that follows unless it has ended. Done once by each leader of an offset
-   * group, for its own. Resolves with how many there were.
+   * Deletes cursors orphaned by a crash between ending a session and deleting its cursors, and returns the number of sessions. Runs
+   * once per leadership of an offset group. Cursors are scanned before sessions, so a live session's cursors never look orphaned.
    */
   async collectCursors(): Promise<number> {
     const uids = new Set<number>()
@@ -271,7 +271,7 @@ export class SessionService {
     return uids.size
   }
 
-  /** The uids of sessions that have not ended, in the order of the keys; undefined for one that has, or never was. */
+  /** Looks up each session's uid; undefined if the session has ended or does not exist. */
   async livingUids(keys: readonly SessionKey[]): Promise<readonly (number | undefined)[]> {
     const groups = keys.map((key) => this.#groupOf(key))
     await Promise.all([...new Set(groups)].map((group) => group.barrier()))
@@ -280,7 +280,7 @@ export class SessionService {
     )
     return values.map((bytes) => {
       const stored = bytes && decodeSession(bytes)
-      // What is kept for its will only has ended.
+      // A session stored only for its will message has ended.
       return stored === undefined || (stored.owner === undefined && stored.expirySeconds === 0) ? undefined : stored.uid
     })
   }
@@ -306,9 +306,9 @@ export class SessionService {
     return DONE
   }
 
-  /** Nobody waits for it: what is left behind is found at the next start. */
+  /** Best effort: `collectCursors` deletes whatever remains. */
   #forgetCursors(ended: Pick<Session, 'uid' | 'epoch' | 'expirySeconds'>, key: SessionKey): void {
-    // A session that began and was to end with one connection has neither saved nor claimed any.
+    // A session that lasted for only one connection has no cursors.
     if (ended.expirySeconds === 0 && this.#hasBegunWith(ended, key)) return
     const { uid } = ended
     this.#offsetGroupOf(uid)
@@ -358,7 +358,7 @@ export const sessionTable = (groups: number): WatchedTable<SessionKey, Session> 
   placeOf: (key) => placeOfSession(key, groups),
 })
 
-/** Whether an opening for this request has made the session, or one that cannot be told from it. */
+/** Whether the stored session is indistinguishable from one opened by this request. */
 const isAsAsked = ({ will, expirySeconds }: SessionRecord, request: OpenSessionRequest): boolean =>
   expirySeconds === request.expirySeconds &&
   (request.will === undefined ? will === undefined : will !== undefined && encodeWill(request.will).equals(will))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells followers what one table of the data groups holds, and every change of it, from the replicas of this node. Costs nothing while nobody follows.
+// Streams the rows of one data group table, and later changes, from the local replicas to listeners. Idle without listeners.
 import { must } from '#base/assert'
 import { errorOf } from '#base/error'
 import type { KvOperation } from '#base/port/kv'
@@ -8,13 +8,13 @@ import type { GroupKeys, KeyRange } from '../codec/key.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
 
-/** The table that is watched. */
+/** The key layout and decoding of a watched table. */
 export interface WatchedTable<Key, Value> {
   rows(keys: GroupKeys): KeyRange
   row(keys: GroupKeys, key: Key): Buffer
   keyOf(row: Buffer): Key
   decode(key: Key, value: Buffer): Value
-  /** Ordinal of its group. */
+  /** Ordinal of the group that holds the key. */
   placeOf(key: Key): number
 }
 
@@ -60,11 +60,11 @@ export class StateWatchService<Key, Value> implements StateWatch<Key, Value> {
   }
 
   #clientOf(group: number): GroupClient {
-    return must(this.#groups[group], 'a key is placed in a group that there is')
+    return must(this.#groups[group], 'the group exists')
   }
 }
 
-/** What one follower is told of one group. */
+/** Feeds one group's rows to one listener. */
 class GroupFeed<Key, Value> {
   readonly #group: GroupClient
   readonly #ordinal: number
@@ -73,11 +73,11 @@ class GroupFeed<Key, Value> {
   readonly #rows: KeyRange
   readonly #crash: (reason: Error) => void
   readonly #stopListening: readonly (() => void)[]
-  /** Rows that were told of while the table is read: what the reading finds of them may be older. */
+  /** Rows already reported during the current scan, which may read older values for them. */
   #told: Set<string> | undefined
-  /** Replacements of the state that the follower knows of. */
+  /** The number of snapshot installations that the listener has caught up with. */
   #replacements: number
-  /** The table is to be read, or read again. */
+  /** A scan or rescan is needed. */
   #isDue = false
   #isStopped = false
 
@@ -112,7 +112,7 @@ class GroupFeed<Key, Value> {
     this.load().catch((error: unknown) => this.#crash(errorOf(error)))
   }
 
-  /** Tells of every row, and again when a snapshot comes in between. Returns at once when that is under way: then it is done once more after that. */
+  /** Reports every row, and starts over if a snapshot intervenes. If a scan is running, schedules another and returns immediately. */
   async load(): Promise<void> {
     this.#isDue = true
     if (this.#told !== undefined) return

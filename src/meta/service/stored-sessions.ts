@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads stored sessions with their subscriptions and cursors: one, or all that are members of shared groups, which is a scan over all subscriptions, made once at a start.
+// Reads sessions with their subscriptions and cursors. Finding the members of shared subscriptions takes a full scan, done at
+// start-up.
 import { must } from '#base/assert'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { Cursor, SessionKey, Subscription } from '#contract/record/session'
@@ -17,7 +18,7 @@ interface Found {
 
 const SHARE_PREFIX = Buffer.from('$share/')
 
-/** Up to `count` sessions with a subscription that begins with `prefix`, after a session, in the order of (tenant, client id). None only at the end. */
+/** Up to `count` sessions after `after` that have a filter starting with `prefix`, ordered by (tenant, client id). Empty at the end. */
 export async function readSharedMembers(
   data: readonly GroupClient[],
   offsetGroupOf: (uid: number) => GroupClient,
@@ -66,7 +67,7 @@ export async function readSession(
 
 async function read({ group, key, subscriptions }: Found, offsetGroupOf: (uid: number) => GroupClient): Promise<StoredSession | undefined> {
   const record = await group.kv.get(group.keys.session(key))
-  // It has ended since.
+  // The session ended after its subscriptions were read.
   if (record === undefined) return undefined
   const session = sessionOf(key, decodeSession(record))
   const offset = offsetGroupOf(session.uid)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The settings of topics that the cluster keeps: pairs of the key-value store, each a table of [[topic]] under its name. Whoever follows them is told of all of them
-// after every change, by whichever node it was made.
+// Stores run-time topic settings in the key-value store, as named [[topic]] tables. Listeners receive the full list after every change
+// made on any node.
 //
 //   key := 'topic-settings/' name        value := JSON {"version": 1, "order": integer, "table": {…}}
 import { formatProblem } from '#base/config/problem'
@@ -17,7 +17,7 @@ import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient, type Topi
 type Follower = (entries: readonly TopicEntry[]) => void
 
 const PREFIX = 'topic-settings/'
-/** '0' is the character behind '/'. */
+/** '0' sorts immediately after '/'. */
 const SPAN: KvSpan = Object.freeze({ gte: Buffer.from(PREFIX), lt: Buffer.from('topic-settings0') })
 const VERSION = 1
 const NAME = /^[\w.-]{1,128}$/
@@ -31,7 +31,7 @@ export class TopicSettingsService implements TopicSettingsClient {
   readonly #demands: ((table: TopicRow) => string | undefined)[] = []
   #watch: KvWatch | undefined
   #keepsUp = false
-  /** One reading at a time: a later one never tells of an earlier state. */
+  /** Serializes notifications, so that listeners never see an older state after a newer one. */
   #telling: Promise<unknown> = Promise.resolve()
   #stopped = false
 
@@ -61,7 +61,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     if (same !== undefined)
       throw refused([`topic settings '${name}': filter = ${filter}: expected a filter that '${same.name}' does not have already`])
     if (others.length >= TOPIC_ENTRIES_MAX)
-      throw new PlatformError(ERROR_CODES.quotaExceeded, `${TOPIC_ENTRIES_MAX} topic settings are kept; remove one first`)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `the limit of ${TOPIC_ENTRIES_MAX} topic settings is reached; remove one first`)
     await this.#kv.put(keyOf(name), Buffer.from(JSON.stringify({ version: VERSION, order, table })))
     await this.#tell()
   }
@@ -85,7 +85,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     void this.#keepUp(revision)
   }
 
-  /** Reads everything and tells it. Resolves with a revision from which on nothing may be missed. */
+  /** Sends the current list to all listeners and resolves with the revision to watch from. */
   #tell(): Promise<KvRevision> {
     const telling = this.#telling.then(async () => {
       const { revision, entries } = await this.#read()
@@ -117,7 +117,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     const name = key.toString('utf8', PREFIX.length)
     const stored = parseJson(value) as StoredEntry | undefined
     if (stored?.version === VERSION) return { name, order: stored.order, table: stored.table }
-    this.#logger.log('error', 'topic settings of a newer version, or that are none, have no effect', { name })
+    this.#logger.log('error', 'ignoring topic settings that are invalid or from a newer version', { name })
     return undefined
   }
 
@@ -133,7 +133,7 @@ export class TopicSettingsService implements TopicSettingsClient {
       } catch (error) {
         if (!isPlatformError(error)) throw error
         if (this.#stopped) return
-        this.#logger.log('warn', 'changes of topic settings are not seen for now, trying again', { error: messageOf(error) })
+        this.#logger.log('warn', 'topic settings watch failed, retrying', { error: messageOf(error) })
         await sleep(this.#clock, RETRY_MS)
       }
     }

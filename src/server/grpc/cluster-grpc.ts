@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All that a node needs to talk to the others, put together. The server starts before what it serves, and stops after it.
+// Assembles a node's gRPC server, Raft transport and RPC client. The server starts before its services and stops after them.
 import type { Metrics } from '#base/port/metrics'
 import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
@@ -17,20 +17,19 @@ import { Reception } from './trust/reception.ts'
 import { PROTOCOL } from './wire/protocol-version.ts'
 
 export interface ClusterGrpc {
-  /** A component, and where services are registered. */
   readonly server: GrpcServer
-  /** Also tells `client` where nodes are: both know the peers of its `setPeers`. */
+  /** Its `setPeers` also sets the addresses that `client` uses. */
   readonly transport: PeerTransport
   readonly client: RpcClient
   /** The relay of each peer that is not reached directly. */
   readonly relays: () => ReadonlyMap<NodeId, NodeId>
-  /** Lets new nodes in that have a join token. */
+  /** Admits new nodes that present a join token. */
   readonly joins: JoinOffice
 }
 
 export type ClusterGrpcPorts = PoolPorts & { readonly metrics: Metrics }
 
-/** `protocol` is what this node speaks, for those who want to speak as another release does. */
+/** `protocol` overrides the supported versions, to imitate another release. */
 export function createClusterGrpc(
   ports: ClusterGrpcPorts,
   self: NodeIdentity,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One class of frames to one peer: a bounded queue, and a stream that is opened again whenever it breaks. The connection is its own, so that
-// nothing of another class is ever ahead of a frame in a socket (R17).
+// Sends one traffic class of Raft frames to one peer, with a bounded queue and automatic reconnection. Each class has its own
+// connection to avoid head-of-line blocking.
 
 import { must } from '#base/assert'
 import { byteCountOf, type Gathered } from '#base/binary/gathered'
@@ -14,9 +14,9 @@ import type { CallerWire } from './wire/wire.ts'
 
 export const FRAMES_CALL = 'Peer/Frames'
 
-/** Frames that wait are packed into messages of about this size. */
+/** Queued frames are packed into messages of about this size. */
 const MESSAGE_BYTES = 256 * 1024
-/** Handed to the wire and not yet gone: the rest waits here, where it is bounded and can be packed. */
+/** Limit on pending writes. The rest stays in the queue, where it is bounded and can be batched. */
 const WRITTEN_BYTES_MAX = 1024 * 1024
 
 export interface FrameSenderOptions {
@@ -37,9 +37,9 @@ export class FrameSender {
   #queuedBytes = 0
   #writtenBytes = 0
   #isFlushing = false
-  /** The last one that was begun. */
+  /** The most recently opened stream. */
   #opening: CallerWire | undefined
-  /** The same, while the peer takes frames. */
+  /** That stream once the peer has accepted it. */
   #stream: CallerWire | undefined
   /** The incarnation that the last stream went to. */
   #bootEpoch: number | undefined
@@ -58,7 +58,7 @@ export class FrameSender {
     return this.#stream !== undefined && this.#stream.isSilent !== true
   }
 
-  /** A frame is dropped when there is no room for it; however large, it is taken when nothing else waits. */
+  /** Drops the frame if the queue is full. An empty queue accepts a frame of any size. */
   send(frame: Gathered): void {
     const bytes = byteCountOf(frame)
     if (this.#queuedBytes > 0 && this.#queuedBytes + bytes > this.#options.queueBytesMax) {
@@ -90,7 +90,7 @@ export class FrameSender {
       link.close()
       return
     }
-    // What was meant for an incarnation that is no more is not for its successor (M4).
+    // Frames queued for a previous incarnation must not reach the restarted peer.
     if (this.#bootEpoch !== undefined && this.#bootEpoch !== link.peer.bootEpoch && this.#drop()) this.#options.onLoss()
     this.#bootEpoch = link.peer.bootEpoch
     const wire = await link.wire(FRAMES_CALL)
@@ -126,7 +126,7 @@ export class FrameSender {
     this.#retry = this.#clock.after(this.#backoff.next(), () => this.#open())
   }
 
-  /** Whether there was anything. */
+  /** Empties the queue and returns whether it held any frames. */
   #drop(): boolean {
     const wasEmpty = this.#queue.length === 0
     this.#queue = []
@@ -150,7 +150,7 @@ export class FrameSender {
     if (!this.#isFlushing) this.#flush()
   }
 
-  /** Frames from the front of the queue for one message, at least one. */
+  /** Dequeues the frames for one message, at least one. */
   #take(): readonly Gathered[] {
     let count = 0
     let bytes = 0

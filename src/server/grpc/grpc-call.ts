@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls as both sides make and take them: of bytes, by a path below one package.
+// Conventions shared by the gRPC client and server: messages are raw bytes, and all methods are in one package.
 import type { ServerDuplexStream } from '@grpc/grpc-js'
 
-/** A call as its server has it: whether messages go one way or both, and how many, is for its handler to say. */
+/** Every call is registered as bidirectional. Its handler enforces the actual call type. */
 export type ServerCall = ServerDuplexStream<Buffer, Buffer>
 
-/** Of `service/method`. */
+/** `call` is 'Service/method'. */
 export const pathOf = (call: string): string => `/robustmq.${call}`
 
 export const asIs = (bytes: Buffer): Buffer => bytes
 
-/** The message Empty. */
+/** The encoding of the message `Empty`. */
 export const NO_BYTES = Buffer.alloc(0)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls of services of other nodes. All calls to a node share one connection, apart from those of consensus.
+// Implements RpcClient over gRPC. Unary calls and server streams to a node share one connection, separate from Raft traffic.
 import type { ClientReadableStream, ServiceError, StatusObject } from '@grpc/grpc-js'
 import { status as GRPC } from '@grpc/grpc-js'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -27,7 +27,7 @@ export class GrpcClient implements RpcClient {
       } catch (error) {
         if (isPlatformError(error)) throw error
         const status = error as ServiceError
-        // The connection came back to an incarnation that has not met this node: nothing was done, another meeting is all that is needed.
+        // The channel reconnected to a restarted peer. The call had no effect, so repeat the handshake and retry.
         if (isUnauthenticated(status) && isFirst) this.#pool.discard(to, link)
         else throw this.#failure(to, link, call, status)
       }
@@ -93,7 +93,7 @@ export class GrpcClient implements RpcClient {
 
 const isBroken = (status: StatusObject): boolean => status.code === GRPC.UNAVAILABLE || isUnauthenticated(status)
 
-/** What the caller holds, also while the connection is still being made. */
+/** The client's handle on a server stream. Usable before the connection is established. */
 class CallStream implements RpcStream {
   readonly #handler: RpcStreamHandler
   #stream: ClientReadableStream<Buffer> | undefined
@@ -106,7 +106,7 @@ class CallStream implements RpcStream {
 
   begin(stream: ClientReadableStream<Buffer>, failure: (status: StatusObject) => PlatformError): void {
     this.#stream = stream
-    // The end, however it came, is told as the status. The same is also told as an error, which must have a listener.
+    // Every outcome arrives as 'status'. Failures are also emitted as 'error', which needs a listener.
     stream.on('error', () => undefined)
     stream.on('data', (message: Buffer) => this.#isOver || this.#handler.onMessage(message))
     stream.once('status', (status: StatusObject) => {

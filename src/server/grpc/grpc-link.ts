@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connection to one incarnation of a node. It is open once both ends have shown each other who they are, and is never opened again.
+// A mutually authenticated connection to one incarnation of a node. A closed link is never reopened.
 import {
   type CallOptions,
   Client,
@@ -29,7 +29,7 @@ import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
 import { brokenStream, failureOf, refusalOf } from './wire/status.ts'
 import type { CallerWire } from './wire/wire.ts'
 
-/** For each of the two steps of a meeting, the first of which includes the connection itself. */
+/** Timeout for each of the two handshake steps. The first includes connecting. */
 const MEETING_MS = 5000
 
 export interface LinkPorts {
@@ -39,20 +39,19 @@ export interface LinkPorts {
 
 export interface LinkOptions {
   readonly protection: ClusterProtection
-  /** Of one message, either way. */
+  /** Applies in both directions. */
   readonly messageBytesMax: number
   readonly directSocket: SocketWireOptions['directSocket']
 }
 
-/** Opens a socket to the same process. Resolves with undefined when that does not work. */
+/** Opens a dedicated socket to the same process. Resolves with undefined on failure. */
 type OpenSocket = (call: string) => Promise<CallerWire | undefined>
 
 export class GrpcLink {
-  /** Who answers. */
   readonly peer: RpcPeer
   readonly #client: Client
   readonly #metadata: Metadata
-  /** Undefined for a node of a release that takes no sockets. */
+  /** Undefined if the peer's release does not support dedicated sockets. */
   readonly #openSocket: OpenSocket | undefined
   #isClosed = false
 
@@ -104,7 +103,7 @@ export class GrpcLink {
     return this.#client.makeBidiStreamRequest(pathOf(call), asIs, asIs, this.#metadata)
   }
 
-  /** Gives the link up for one stream that lasts. Where no socket comes through, as behind a proxy of HTTP/2, gRPC carries the stream. */
+  /** Consumes the link to open one long-lived stream. Prefers a dedicated socket and falls back to gRPC, as behind an HTTP/2 proxy. */
   async wire(call: string): Promise<CallerWire> {
     const { nodeId } = this.peer
     const wire = await this.#openSocket?.(call)
@@ -116,7 +115,7 @@ export class GrpcLink {
     return new GrpcCallerWire(stream, (status) => refusalOf(nodeId, call, status) ?? brokenStream(nodeId, call, status.details))
   }
 
-  /** Calls and streams that are under way go on: whoever has begun them ends them. */
+  /** Does not cancel calls and streams in flight; their owners end them. */
   close(): void {
     this.#isClosed = true
     this.#client.close()
@@ -127,7 +126,7 @@ export class GrpcLink {
   }
 }
 
-/** One call to a node that this process has not met, with no more to say than a header. Rejects as the node does, or with `unreachable`. */
+/** Makes one call without a handshake, carrying only a header. Rejects with the peer's error or with `unreachable`. */
 export async function callOnce(
   clock: Clock,
   client: Client,
@@ -142,7 +141,7 @@ export async function callOnce(
   }
 }
 
-/** An instant for gRPC, which takes those of the machine's clock. */
+/** gRPC deadlines are absolute wall-clock times. */
 export const deadline = (clock: Clock, durationMs: number): Date => new Date(clock.realtime() + durationMs)
 
 interface Met {
@@ -181,7 +180,7 @@ async function meet(
   return { called, proof, ticket: sealOfSocket(secret, own, hello) }
 }
 
-/** Resolves with the 'ip:port' that has answered: a name may stand for several. */
+/** Resolves with the 'ip:port' that responded, since a host name may resolve to several. */
 function prove(clock: Clock, client: Client, metadata: Metadata): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = { deadline: deadline(clock, MEETING_MS) }
@@ -191,7 +190,7 @@ function prove(clock: Clock, client: Client, metadata: Metadata): Promise<string
   })
 }
 
-/** Before the meeting it is not known who answers: whatever they say, it is no more than that this node was not let in. */
+/** Error details from a peer that is not yet authenticated are dropped, so that they cannot make this node stop. */
 function openFailure(to: NodeId, address: string, cause: ServiceError, isMet: boolean): PlatformError {
   const failure = failureOf(cause)
   // Containers inherit each other's addresses: the node is down or has moved, and nothing is misconfigured.
@@ -204,16 +203,15 @@ function openFailure(to: NodeId, address: string, cause: ServiceError, isMet: bo
   return new PlatformError(ERROR_CODES.unreachable, text, { detail: { node: to, address, isRefused: REFUSED.test(cause.details) }, cause })
 }
 
-/** What was wrong, within the words that gRPC puts around it. */
+/** Extracts the underlying cause from a grpc-js error message. */
 const REASON = /Last error: (?:Error: )?(.+?)\.? Resolution note:/
-/** How gRPC passes on that nobody listens there. */
 const REFUSED = /\bECONNREFUSED\b/
 
 function unary(client: Client, call: string, request: Buffer, metadata: Metadata, options: CallOptions): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     client.makeUnaryRequest(pathOf(call), asIs, asIs, request, metadata, options, (error, answer) => {
       if (error === null && answer !== undefined) resolve(answer)
-      else reject(error ?? new PlatformError(ERROR_CODES.internal, `the call ${call} was answered by nothing`))
+      else reject(error ?? new PlatformError(ERROR_CODES.internal, `the call ${call} returned no response`))
     })
   })
 }

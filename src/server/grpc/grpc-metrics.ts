@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// What dashboards show of the connections between nodes.
+// Metrics of the connections between nodes.
 import type { Counter, Metrics } from '#base/port/metrics'
 import { REFUSAL_REASONS, type RefusalReason } from './trust/peer-registry.ts'
 
 export class GrpcMetrics {
-  /** Connections to other nodes that were made, and attempts that failed. */
+  /** Outgoing connection attempts, by outcome. */
   readonly connected: Counter
   readonly failed: Counter
-  /** Nodes and operators that were taken in. */
+  /** Incoming connections that were authenticated. */
   readonly admitted: Counter
-  /** Calls of those, streams included, and calls that ended with a failure. */
+  /** Incoming calls, including streams. */
   readonly calls: Counter
   readonly failures: Counter
-  /** Of these calls the streams that have a socket of their own. */
+  /** Incoming streams that use a dedicated socket. */
   readonly sockets: Counter
-  /** Streams of frames from other nodes that are open. */
+  /** Open incoming Raft streams. */
   streams = 0
   readonly #metrics: Metrics
   readonly #refused: ReadonlyMap<unknown, Counter>
@@ -25,22 +25,22 @@ export class GrpcMetrics {
     this.#metrics = metrics
     this.connected = connections('made')
     this.failed = connections('failed')
-    this.admitted = metrics.counter('robustmq_grpc_admitted_total', 'Connections of nodes and operators that were taken in.')
-    this.calls = metrics.counter('robustmq_grpc_calls_total', 'Calls of nodes and operators, streams included.')
-    this.failures = metrics.counter('robustmq_grpc_call_failures_total', 'Calls of nodes and operators that ended with a failure.')
-    this.sockets = metrics.counter('robustmq_grpc_socket_streams_total', 'Streams of other nodes that came on a socket of their own.')
+    this.admitted = metrics.counter('robustmq_grpc_admitted_total', 'Authenticated connections from nodes and operators.')
+    this.calls = metrics.counter('robustmq_grpc_calls_total', 'Calls from nodes and operators, including streams.')
+    this.failures = metrics.counter('robustmq_grpc_call_failures_total', 'Failed calls from nodes and operators.')
+    this.sockets = metrics.counter('robustmq_grpc_socket_streams_total', 'Streams from other nodes that used a dedicated socket.')
     this.#refused = new Map(
       REFUSAL_REASONS.map((reason) => [
         reason,
-        metrics.counter('robustmq_grpc_refused_total', 'Connections of others that were refused, by what is wrong with them.', { reason }),
+        metrics.counter('robustmq_grpc_refused_total', 'Refused incoming connections, by reason.', { reason }),
       ]),
     )
-    metrics.gauge('robustmq_grpc_frame_streams', 'Streams of consensus from other nodes that are open.', () => this.streams)
+    metrics.gauge('robustmq_grpc_frame_streams', 'Open Raft streams from other nodes.', () => this.streams)
   }
 
-  /** `lowest` is 0 while there is nobody. */
+  /** `lowest` returns 0 while no peer is connected. */
   declareProtocol(lowest: () => number): void {
-    const help = 'Lowest version of the protocol that is spoken with another node; 0 when there is none.'
+    const help = 'Lowest protocol version negotiated with a peer; 0 without peers.'
     this.#metrics.gauge('robustmq_grpc_protocol', help, lowest)
   }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What both ends of the connections between nodes are set to.
+// Channel options and TLS credentials for connections between nodes.
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { ChannelCredentials, type ChannelOptions, experimental, ServerCredentials } from '@grpc/grpc-js'
@@ -15,15 +15,15 @@ export interface ClusterProtection {
   readonly tls: ClusterTls | undefined
 }
 
-/** The name that the certificate of a node is for, as its common name or as an alternative one. Nodes with assigned ids share one per kind. */
+/** The common name or subject alternative name required in a node's certificate. Nodes with assigned ids share one per role. */
 export const certificateName = (node: NodeId): string => `node-${isBrokerNode(node) ? 'broker' : isAssignedEngine(node) ? 'engine' : node}`
 
 function reasonForName(node: NodeId): string {
-  if (isBrokerNode(node)) return 'nodes and workers that only serve clients show it'
-  return isAssignedEngine(node) ? 'engines without a node_id show it' : `node_id is ${node}`
+  if (isBrokerNode(node)) return 'broker-only nodes and workers use it'
+  return isAssignedEngine(node) ? 'engines without a node_id use it' : `node_id is ${node}`
 }
 
-/** Throws configInvalid for what cannot be used, or is not for this node: the others would only refuse it. */
+/** Throws `configInvalid` if the files are unusable or the certificate is not for this node. */
 export function checkClusterTls({ cert, key, ca }: ClusterTls, node: NodeId): void {
   const invalid = (text: string, cause?: unknown): PlatformError => new PlatformError(ERROR_CODES.configInvalid, text, { cause })
   try {
@@ -36,12 +36,12 @@ export function checkClusterTls({ cert, key, ca }: ClusterTls, node: NodeId): vo
     throw invalid(`cluster.tls_cert ${cert.path} is not for "${name}": issue one with that name, as ${reasonForName(node)}`)
 }
 
-/** A peer that answers no ping is gone: within four seconds the other side knows, whatever became of its packets. */
+/** Detects a dead peer within four seconds, even if packets are dropped silently. */
 const KEEPALIVE = { 'grpc.keepalive_time_ms': 1000, 'grpc.keepalive_timeout_ms': 3000 } as const
 
-/** What may be under way on a stream before its reader has taken it. */
+/** The flow-control window of a stream. */
 export const WINDOW_BYTES = 4 * 1024 * 1024
-/** Of one connection: a node has a stream for its frames, and as many calls as it makes at once. */
+/** Concurrent calls and streams per connection. */
 const STREAMS_MAX = 4096
 
 const shared = (messageBytesMax: number): ChannelOptions => ({
@@ -57,7 +57,7 @@ export const serverOptions = (messageBytesMax: number): ChannelOptions => ({
   'grpc.max_concurrent_streams': STREAMS_MAX,
 })
 
-/** For one connection of its own: it does not come back by itself, as whoever answers then must be met anew. */
+/** Options for a dedicated connection without transparent retries, because every new connection needs a handshake. */
 export const channelOptions = (messageBytesMax: number, to: NodeId, { tls }: ClusterProtection): ChannelOptions => ({
   ...shared(messageBytesMax),
   'grpc.enable_channelz': 0,
@@ -67,7 +67,7 @@ export const channelOptions = (messageBytesMax: number, to: NodeId, { tls }: Clu
   'grpc.enable_http_proxy': 0,
   'grpc.service_config_disable_resolution': 1,
   'grpc.client_idle_timeout_ms': 2 ** 31 - 1,
-  // What the server's certificate is checked against, in place of its address.
+  // Verify the server's certificate against its node name instead of its address.
   ...(tls === undefined ? {} : { 'grpc.ssl_target_name_override': certificateName(to) }),
 })
 

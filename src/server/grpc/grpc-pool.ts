@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the other nodes are, and how connections to them are made. What goes wrong with one is logged once a minute for each node; a refusal
-// that says this node is not the one it claims to be ends it.
+// Holds peer addresses and opens connections with backoff. Failures are logged at most once a minute per peer. A refusal showing that
+// this node has lost its disk ends the process.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { Backoff } from '#base/pace/backoff'
@@ -25,11 +25,11 @@ export interface PoolPorts {
   readonly crash: (reason: Error) => void
 }
 
-/** The connection over which calls to a node go, and when another one may be made, be it for calls or for a stream. */
+/** The shared connection to a node, and the backoff state for both calls and streams. */
 interface CallLink {
   readonly backoff: Backoff
   link: Promise<GrpcLink> | undefined
-  /** The same, once it is open. */
+  /** The value of `link` once it has resolved. */
   opened: GrpcLink | undefined
   /** No attempt before this, on the monotonic clock. */
   notBeforeMs: number
@@ -47,7 +47,6 @@ export class GrpcPool {
   readonly #calls = new Map<NodeId, CallLink>()
   readonly #complainedAtMs = new Map<NodeId, number>()
 
-  /** Without `metrics` nothing is counted. */
   constructor(ports: PoolPorts, registry: PeerRegistry, options: LinkOptions, metrics?: GrpcMetrics) {
     this.clock = ports.clock
     this.#ports = ports
@@ -56,7 +55,7 @@ export class GrpcPool {
     this.#metrics = metrics
   }
 
-  /** Of one message, either way. */
+  /** Applies in both directions. */
   get messageBytesMax(): number {
     return this.#options.messageBytesMax
   }
@@ -79,11 +78,11 @@ export class GrpcPool {
     return new Backoff(RECONNECT_BACKOFF, this.#ports.random)
   }
 
-  /** A connection of one's own, to be closed by the caller. Rejects with `unreachable` or `refusedByPeer`. */
+  /** Opens a dedicated connection, which the caller must close. Rejects with `unreachable` or `refusedByPeer`. */
   async connect(to: NodeId): Promise<GrpcLink> {
     const address = this.#addresses.get(to)
     if (address === undefined)
-      throw new PlatformError(ERROR_CODES.unreachable, `node ${to} is not known here: it is no member of the cluster`)
+      throw new PlatformError(ERROR_CODES.unreachable, `node ${to} is not a known member of the cluster`)
     try {
       const link = await GrpcLink.open(this.#ports, this.#registry, to, address, this.#options)
       this.#metrics?.connected.add(1)
@@ -106,25 +105,25 @@ export class GrpcPool {
     }
   }
 
-  /** The connection to a node that all calls share. Rejects as `connect` does, and at once while the node is known to be out of reach. */
+  /** The shared connection to a node. Rejects like `connect`, and immediately during backoff. */
   callLink(to: NodeId): Promise<GrpcLink> {
     const entry = this.#entry(to)
     return entry.link ?? this.#openCallLink(to, entry)
   }
 
-  /** As `callLink`, with a connection of one's own, to be closed by the caller. */
+  /** Like `callLink`, but opens a dedicated connection, which the caller must close. */
   streamLink(to: NodeId): Promise<GrpcLink> {
     return this.#attempt(to, this.#entry(to))
   }
 
-  /** The shared connection is of no more use; the next call makes another one. */
+  /** Closes a broken shared connection. The next call opens a new one. */
   discard(to: NodeId, link: GrpcLink): void {
     link.close()
     const entry = this.#calls.get(to)
     if (entry?.opened === link) entry.link = undefined
   }
 
-  /** Tells the operator, unless that was done a short while ago; and ends the process where its identity is at stake. */
+  /** Logs a connection failure with rate limiting, or ends the process if it shows that this node has lost its data. */
   complain(to: NodeId, error: PlatformError): void {
     const { clock, logger, crash } = this.#ports
     const { nodeId, diskId } = this.#registry.self
@@ -174,7 +173,7 @@ export class GrpcPool {
 
   async #attempt(to: NodeId, entry: CallLink): Promise<GrpcLink> {
     if (this.clock.monotonic() < entry.notBeforeMs)
-      throw new PlatformError(ERROR_CODES.unreachable, `not tried again yet: ${entry.reason}`, { detail: { node: to } })
+      throw new PlatformError(ERROR_CODES.unreachable, `waiting to reconnect: ${entry.reason}`, { detail: { node: to } })
     try {
       const link = await this.connect(to)
       entry.backoff.reset()

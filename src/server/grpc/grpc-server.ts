@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The one port on which a node hears the others. It serves calls by their path; who may call is the reception's. Every handler is given the
-// call before anything of its message is read, so that nobody who was not taken in can make this node collect bytes.
+// The server for all traffic from other nodes. Calls are authenticated before their messages are read, so an unauthenticated client
+// cannot make this node buffer data.
 import type { Http2SecureServer } from 'node:http2'
 import type { Socket } from 'node:net'
 import { Server } from '@grpc/grpc-js'
@@ -31,10 +31,10 @@ export interface GrpcServerOptions {
   /** 0 lets the system choose. */
   readonly port: number
   readonly protection: ClusterProtection
-  /** Of one message, either way. */
+  /** Applies in both directions. */
   readonly messageBytesMax: number
   readonly directSocket: SocketWireOptions['directSocket']
-  /** Reads the certificates again; undefined for none. Rejects with configInvalid for what cannot be used. */
+  /** Reloads the certificates, if any. Rejects with `configInvalid` if they are unusable. */
   readonly readTls?: () => Promise<ClusterTls | undefined>
 }
 
@@ -66,7 +66,7 @@ export class GrpcServer implements Component, RpcServer {
     const { secret, tls } = options.protection
     assert(
       isLoopback(options.host) || secret !== '' || tls !== undefined,
-      'what other machines can reach is protected by a secret or by certificates',
+      'a non-loopback listener is protected by a secret or by certificates',
     )
     this.#clock = clock
     this.#logger = logger
@@ -92,7 +92,7 @@ export class GrpcServer implements Component, RpcServer {
       this.handleWire(`${name}/${method}`, (wire, session) => this.#serveDuplex(handler, wire, session))
   }
 
-  /** Serves a stream that lasts, on a socket or as a call, of nodes and operators that were taken in. */
+  /** Registers an authenticated long-lived stream, served over a dedicated socket or gRPC. */
   handleWire(call: string, serve: WireHandler): void {
     const guarded: WireHandler = (wire, session) => {
       try {
@@ -107,7 +107,7 @@ export class GrpcServer implements Component, RpcServer {
     this.#wireHandlers.set(call, guarded)
   }
 
-  /** Serves calls of nodes and operators that were taken in. */
+  /** Registers a call for authenticated nodes and operators. */
   handle(call: string, serve: (call: ServerCall, session: Session) => void): void {
     this.#register(call, (served) => {
       const session = this.#reception.sessionOf(served)
@@ -120,7 +120,7 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  /** The same, and not those of an operator's command. */
+  /** Like `handle`, but rejects operators. */
   handleOfNodes(call: string, serve: (call: ServerCall, session: Session) => void): void {
     this.handle(call, (served, session) => {
       if (isNode(session)) serve(served, session)
@@ -128,7 +128,7 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  /** Serves whoever calls. All that a stranger can say is in the header `key`. */
+  /** Registers an unauthenticated call. Its only input is the header `key`. */
   handleStrangers(call: string, key: string, answer: (said: Buffer) => Promise<Buffer>): void {
     this.#register(call, (served) => {
       answer(binary(served, key)).then(
@@ -170,26 +170,26 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  /** Certificates may have been replaced. Rejects with configInvalid when they cannot be used; then the old ones stay. */
+  /** Reloads the certificates. If they are unusable, rejects with `configInvalid` and keeps the old ones. */
   async reload(): Promise<void> {
     const tls = this.#certificates === undefined ? undefined : await this.#options.readTls?.()
     if (tls !== undefined) this.#certificates?.replace(tls)
   }
 
-  /** Ends all connections: callers learn that the outcome of what is under way is unknown. */
+  /** Closes all connections. Calls in flight fail with an unknown outcome. */
   stop(): Promise<void> {
     this.#server.forceShutdown()
     this.#door.close()
     return Promise.resolve()
   }
 
-  /** What is no PlatformError is a bug, and is told here only. */
+  /** Any error other than a PlatformError is a bug, and its message is logged only on this node. */
   #noteFailure(path: string, error: unknown): void {
     this.#metrics.failures.add(1)
-    if (!isPlatformError(error)) this.#logger.log('error', 'a call of another node failed', { call: path, error: messageOf(error) })
+    if (!isPlatformError(error)) this.#logger.log('error', 'a call from another node failed', { call: path, error: messageOf(error) })
   }
 
-  /** A caller whose socket is refused makes the call by gRPC, and learns there what is wrong. */
+  /** A client whose socket is refused falls back to gRPC, where it receives the reason. */
   #admit({ ticket, call }: Greeting): ((socket: Socket) => void) | undefined {
     const session = this.#reception.redeem(ticket)
     const serve = this.#wireHandlers.get(call)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The transport of consensus: a connection for each peer and class of traffic, and one for each snapshot (M3). It is the port's
-// implementation; what carries the bytes is in frame-sender.ts and snapshot-stream.ts.
+// Implements PeerTransport for Raft, with one connection per peer and traffic class and one per snapshot.
 
 import { Metadata } from '@grpc/grpc-js'
 import { assert } from '#base/assert'
@@ -21,9 +20,9 @@ import { decodeFrames } from './wire/peer-codec.ts'
 import { receiveSnapshot, sendSnapshot } from './wire/snapshot-stream.ts'
 import type { ServedWire } from './wire/wire.ts'
 
-/** What waits for one peer. A vote that is late is of no use; entries are read again from the log when they were dropped. */
+/** Send queue limits per peer. Dropping is safe: late votes are useless, and entries are resent from the log. */
 const QUEUE_BYTES_MAX: Readonly<Record<TrafficClass, number>> = { control: 4 * 1024 * 1024, append: 16 * 1024 * 1024 }
-/** At once, in each direction (M9). */
+/** Concurrent snapshots in each direction. */
 const SNAPSHOTS_MAX = 2
 
 interface Peer {
@@ -39,7 +38,7 @@ export class GrpcTransport implements PeerTransport {
   readonly #metrics: GrpcMetrics
   readonly #relay: Relay
   readonly #peers = new Map<NodeId, Peer>()
-  /** As they were set. */
+  /** The addresses from `setPeers`. */
   #addresses: ReadonlyMap<NodeId, string> = new Map()
   readonly #guests = new Guests(() => this.#reach())
   #handler: TransportHandler | undefined
@@ -110,7 +109,7 @@ export class GrpcTransport implements PeerTransport {
     return Promise.resolve()
   }
 
-  /** An address that was set counts more than what a guest says. */
+  /** An address from `setPeers` overrides the one that a peer advertises. */
   #knownAddresses(): ReadonlyMap<NodeId, string> {
     return new Map([...this.#guests.addresses, ...this.#addresses])
   }
@@ -121,7 +120,7 @@ export class GrpcTransport implements PeerTransport {
     if (this.#handler !== undefined) this.#connect(addresses)
   }
 
-  /** Makes the senders those of the known addresses. */
+  /** Creates and closes senders to match the addresses. */
   #connect(addresses: ReadonlyMap<NodeId, string>): void {
     for (const [node, peer] of this.#peers) {
       if (addresses.get(node) === peer.address) continue
@@ -164,9 +163,9 @@ export class GrpcTransport implements PeerTransport {
         try {
           this.#deliver(message, session)
         } catch (error) {
-          // The peer, not this node, has done wrong: its stream is over. Anything else is a bug.
+          // A PlatformError is the peer's doing and closes only its stream. Anything else is a bug.
           if (!isPlatformError(error)) throw error
-          this.#logger.log('warn', 'closed a stream of another node', { node: peer.nodeId, reason: messageOf(error) })
+          this.#logger.log('warn', 'closed a stream from another node', { node: peer.nodeId, reason: messageOf(error) })
           this.#server.failWire(FRAMES_CALL, wire, error)
           over()
         }
@@ -182,7 +181,7 @@ export class GrpcTransport implements PeerTransport {
 
   #deliver(message: Buffer, session: Session): void {
     const { nodeId } = session.peer
-    if (!this.#reception.isNewest(session)) throw new PlatformError(ERROR_CODES.fenced, `node ${nodeId} has started again since`)
+    if (!this.#reception.isNewest(session)) throw new PlatformError(ERROR_CODES.fenced, `node ${nodeId} has restarted`)
     if (this.#handler === undefined) throw notReady()
     for (const frame of decodeFrames(message)) this.#handler?.onFrame(nodeId, frame)
   }
@@ -192,14 +191,14 @@ export class GrpcTransport implements PeerTransport {
     const { in: under } = this.#snapshots
     this.#snapshots.in++
     try {
-      if (under >= SNAPSHOTS_MAX) throw tooManySnapshots('takes')
+      if (under >= SNAPSHOTS_MAX) throw tooManySnapshots('receives')
       call.sendMetadata(new Metadata())
       const { header, chunks } = await receiveSnapshot(call)
       if (this.#handler === undefined) throw notReady()
       await this.#handler.onSnapshot(nodeId, header, chunks)
       call.end()
     } catch (error) {
-      this.#logger.log('warn', 'did not take a snapshot', { node: nodeId, reason: messageOf(error) })
+      this.#logger.log('warn', 'failed to receive a snapshot', { node: nodeId, reason: messageOf(error) })
       this.#server.fail(call, error)
     } finally {
       this.#snapshots.in--

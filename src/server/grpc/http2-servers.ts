@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What grpc-js 1.14 has no option for is done to its servers of HTTP/2, which are found by way of a private field.
+// Configures what grpc-js 1.14 has no option for, by reaching its HTTP/2 servers through a private field.
 import type { Http2Server, ServerHttp2Session } from 'node:http2'
 import type { Server } from '@grpc/grpc-js'
 import { must } from '#base/assert'
@@ -8,13 +8,13 @@ interface Internals {
   readonly http2Servers?: ReadonlyMap<Http2Server, unknown>
 }
 
-/** To be called when the server listens. */
+/** Call after the server is bound. */
 export const http2ServersOf = (server: Server): Iterable<Http2Server> =>
   must((server as unknown as Internals).http2Servers, 'grpc-js names its HTTP/2 servers as in version 1.14').keys()
 
 /**
- * Lets callers send more than 64 KiB before this node has answered that it took them: on a connection with 40 ms of round trip that is less than 2 MiB a second. The option
- * 'grpc-node.flow_control_window' holds in clients only. `bytes` is for each stream of a connection, and for the connection.
+ * Sets the stream and connection flow-control windows. The default of 64 KiB allows under 2 MiB/s at a 40 ms round trip, and the
+ * option 'grpc-node.flow_control_window' affects only clients.
  */
 export function widenWindows(server: Http2Server, bytes: number): void {
   server.on('session', (session: ServerHttp2Session) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How an operator's command calls the services of nodes: with the secret or the certificate of a node's configuration, without being a node.
+// An RPC client for CLI commands. It authenticates with a node's secret or certificate, but does not act as that node.
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -15,9 +15,8 @@ import type { Hello } from './wire/peer-codec.ts'
 
 export interface OperatorClient {
   readonly client: RpcClient
-  /** Where nodes are reached, from now on. */
   setPeers(peers: ReadonlyMap<NodeId, string>): void
-  /** A fresh hello of that node, with what it remembers of the configuration's node. Rejects with unreachable or refusedByPeer. */
+  /** Returns the peer's hello, including its record of the configured node. Rejects with `unreachable` or `refusedByPeer`. */
   handshake(node: NodeId): Promise<Hello>
   close(): void
 }
@@ -28,7 +27,7 @@ export interface OperatorPorts {
   readonly logger: Logger
 }
 
-/** `nodeId` is that of the configuration: certificates are for it. */
+/** `nodeId` is the configured node, whose certificate is used. */
 export function createOperatorClient(
   ports: OperatorPorts,
   { clusterName, nodeId }: { readonly clusterName: string; readonly nodeId: NodeId },
@@ -37,7 +36,7 @@ export function createOperatorClient(
   const hellos = new Map<NodeId, Hello>()
   const observer: HandshakeObserver = { hasQuorum: () => false, onVerdict: (_verdict, peer) => hellos.set(peer.node, peer) }
   const self = { clusterName, nodeId, diskId: '', bootEpoch: 0, address: '', isOperator: true, observer }
-  // Nobody accuses an operator of having lost a disk, which is what a pool ends the process for.
+  // The pool crashes only over a lost disk, and a CLI command has none.
   const pool = new GrpcPool({ ...ports, crash: () => undefined }, new PeerRegistry(self, NOTHING_REMEMBERED), options)
   const handshake = async (node: NodeId): Promise<Hello> => {
     const link = await pool.connect(node)

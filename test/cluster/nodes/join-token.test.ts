@@ -35,11 +35,11 @@ test('a token lets one new node in, which keeps the secret for its next start', 
 
   const { node: second } = await come(context, token, 'roles=broker')
   assert.equal(await second.exited, 2)
-  assert.match(second.stderr, /cluster\.join_token: another node has used the join token: robustmq ctl cluster token makes another one/)
+  assert.match(second.stderr, /cluster\.join_token: another node has used the join token: create a new one with robustmq ctl cluster token/)
 
   const { node: late } = await come(context, await tokenOf('--valid', '1ms'), 'roles=broker')
   assert.equal(await late.exited, 2)
-  assert.match(late.stderr, /the time of the join token is over/)
+  assert.match(late.stderr, /the join token has expired/)
 
   const { node: engine, address } = await come(context, await tokenOf('--valid', '10m'), 'node_id=2')
   await done(cluster.ctl('add', '2', address))

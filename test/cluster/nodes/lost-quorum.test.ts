@@ -40,7 +40,7 @@ test('an isolated node disconnects and refuses MQTT and Kafka clients, and a wil
   assert.equal((await RawClient.connectPatiently(healthy.port, 'device', PERSISTENT)).connack.sessionPresent, true)
   assert.equal(String((await watcher.next('publish')).payload), 'offline')
 
-  await until(() => [2, 3].some((node) => cluster.process(node).stderr.includes('a broker was not heard any more')))
+  await until(() => [2, 3].some((node) => cluster.process(node).stderr.includes('broker heartbeat timed out')))
   links.repair()
   await isolated.untilWritten('has fenced this broker')
   const { client: returned } = await RawClient.connectPatiently(isolated.port, 'device', PERSISTENT)

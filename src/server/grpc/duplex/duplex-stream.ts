@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One side of a two-way stream: the same for who calls and who serves, and for the caller already before its connection stands.
+// One end of a bidirectional stream, used by both client and server. A client may write before its connection is established.
 import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,7 +8,7 @@ import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { Wire } from '../wire/wire.ts'
 import { FramePacker, FrameUnpacker } from './frame-codec.ts'
 
-/** A writer is held up when so much waits, and goes on when half of it has gone. */
+/** Backpressure starts at this backlog and ends at half of it. */
 const WAITING_BYTES_MAX = 1024 * 1024
 
 export class DuplexStream implements RpcDuplex {
@@ -17,15 +17,15 @@ export class DuplexStream implements RpcDuplex {
   readonly #packer = new FramePacker()
   readonly #unpacker: FrameUnpacker
   #listener: DuplexListener | undefined
-  /** While it takes messages. */
+  /** Undefined before the connection is established and after it closes. */
   #wire: Wire | undefined
   #isFlushing = false
-  /** The wire has a message that has not left: what comes meanwhile goes together. */
+  /** A write is pending. Frames written meanwhile are batched. */
   #isWriting = false
   #isFull = false
   #isPaused = false
   #isReading = false
-  /** This side has ended it, or was told the end. */
+  /** This side has ended the stream or received its end. */
   #isOver = false
 
   constructor(clock: Clock, frameBytesMax: number) {
@@ -34,12 +34,12 @@ export class DuplexStream implements RpcDuplex {
     this.#unpacker = new FrameUnpacker(frameBytesMax)
   }
 
-  /** To be called once, before anything can be told. */
+  /** Call once, before `attach`. */
   listen(listener: DuplexListener): void {
     this.#listener = listener
   }
 
-  /** The connection stands. */
+  /** Attaches the established connection. */
   begin(wire: Wire): void {
     this.#wire = wire
     wire.listen({
@@ -49,7 +49,7 @@ export class DuplexStream implements RpcDuplex {
         this.#read()
       },
       onEnd: () => {
-        this.break(new PlatformError(ERROR_CODES.unreachable, 'the other node ended a stream without a word'))
+        this.break(new PlatformError(ERROR_CODES.unreachable, 'the other node ended a stream unexpectedly'))
         wire.end()
       },
       onBreak: (error) => this.break(error),
@@ -58,7 +58,7 @@ export class DuplexStream implements RpcDuplex {
     this.#flush()
   }
 
-  /** Nothing goes either way any more. */
+  /** Aborts both directions. */
   break(error: PlatformError): void {
     this.#wire = undefined
     this.#packer.clear()
@@ -69,7 +69,7 @@ export class DuplexStream implements RpcDuplex {
     if (this.#isOver) return false
     const bytes = byteCountOf(frame)
     if (bytes > this.#frameBytesMax)
-      throw new PlatformError(ERROR_CODES.tooLarge, `a frame of ${bytes} bytes is larger than the ${this.#frameBytesMax} that nodes take`)
+      throw new PlatformError(ERROR_CODES.tooLarge, `a frame of ${bytes} bytes exceeds the limit of ${this.#frameBytesMax} bytes between nodes`)
     this.#packer.add(frame)
     this.#flushLater()
     this.#isFull ||= this.#packer.bytes >= WAITING_BYTES_MAX
@@ -81,7 +81,7 @@ export class DuplexStream implements RpcDuplex {
     this.#isOver = true
     this.#packer.end(error)
     this.#flushLater()
-    // What still comes is thrown away, so that the end of the other side can come through.
+    // Keep reading and discarding, so that the peer's end can arrive.
     this.#wire?.resume()
   }
 
@@ -94,7 +94,7 @@ export class DuplexStream implements RpcDuplex {
   resume(): void {
     if (!this.#isPaused || this.#isOver) return
     this.#isPaused = false
-    // Frames of the last message come first, and not within this call.
+    // Deliver the current message's remaining frames first, and never synchronously.
     if (!this.#isReading) this.#clock.endOfTurn(() => this.#goOn())
   }
 
@@ -121,14 +121,14 @@ export class DuplexStream implements RpcDuplex {
     else this.#close(this.#unpacker.end.error)
   }
 
-  /** What has come cannot be used. */
+  /** Ends the stream because of invalid input. */
   #refuse(error: PlatformError): void {
     if (this.#isOver) return
     this.end(error)
     this.#listener?.onEnd(error)
   }
 
-  /** The other side has ended it: it reads nothing more. */
+  /** The peer has ended the stream and will read no more. */
   #close(error: PlatformError | undefined): void {
     this.#packer.clear()
     this.#wire?.end()
@@ -142,7 +142,7 @@ export class DuplexStream implements RpcDuplex {
     this.#listener?.onEnd(error)
   }
 
-  /** All that is written in a turn goes together. */
+  /** Batches the writes of one event-loop turn. */
   #flushLater(): void {
     if (this.#isFlushing || this.#isWriting || this.#wire === undefined) return
     this.#isFlushing = true

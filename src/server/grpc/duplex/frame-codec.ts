@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Frames of a two-way stream in the messages of its wire. A message costs the processor as much as many small frames, so those that wait go together.
+// Packs a bidirectional stream's frames into transport messages. One message costs as much CPU time as many small frames.
 //
 //   message  = element*              up to about 256 KiB
 //   element  = header, bytes         header: 32 bits, big-endian: the kind in the upper 2, the count of bytes in the others
@@ -14,7 +14,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { malformed } from '#contract/proto/message-codec'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from '../wire/status.ts'
 
-/** A batch of 256 KiB with what goes ahead of it still fits. */
+/** Fits a 256 KiB batch and its headers. */
 const MESSAGE_BYTES = 260 * 1024
 const HEADER_BYTES = 4
 const PART = 0x4000_0000
@@ -22,15 +22,15 @@ const END = 0x8000_0000
 const LENGTH = 0x3fff_ffff
 const NO_BYTES: Buffer = Buffer.alloc(0)
 
-/** Frames that wait, in order, and the end behind them. */
+/** Queues outgoing frames and the end marker, and packs them into messages. */
 export class FramePacker {
   readonly #frames: Gathered[] = []
-  /** The first frame that waits. */
+  /** Index of the first queued frame. */
   #first = 0
   #end: Buffer | undefined
   #bytes = 0
 
-  /** What waits, with its headers. */
+  /** Queued bytes, including headers. */
   get bytes(): number {
     return this.#bytes
   }
@@ -51,7 +51,7 @@ export class FramePacker {
     this.#first = this.#bytes = 0
   }
 
-  /** The next message; undefined when nothing waits. */
+  /** The next message; undefined if the queue is empty. */
   take(): Gathered | undefined {
     const frame = this.#frames[this.#first]
     if (frame === undefined) {
@@ -62,7 +62,7 @@ export class FramePacker {
     return HEADER_BYTES + byteCountOf(frame) > MESSAGE_BYTES ? this.#takePart(asOneBuffer(frame)) : this.#takeFrames()
   }
 
-  /** The rest of the frame waits in its place. */
+  /** Takes one message's worth of an oversized frame and leaves the rest queued. */
   #takePart(frame: Buffer): Gathered {
     const length = MESSAGE_BYTES - HEADER_BYTES
     const writer = behindHeader(HEADER_BYTES, frame.subarray(0, length))
@@ -78,7 +78,7 @@ export class FramePacker {
     let smallBytes = 0
     let next = this.#first
     for (; next < frames.length; next++) {
-      const frame = must(frames[next], 'a frame waits')
+      const frame = must(frames[next], 'the frame is queued')
       const withNext = size + HEADER_BYTES + byteCountOf(frame)
       if (withNext > MESSAGE_BYTES) break
       size = withNext
@@ -86,14 +86,14 @@ export class FramePacker {
     }
     const writer = new GatherWriter(smallBytes)
     for (let index = this.#first; index < next; index++) {
-      const frame = must(frames[index], 'a frame waits')
+      const frame = must(frames[index], 'the frame is queued')
       setUint32(writer.small, writer.at, byteCountOf(frame))
       writer.at += HEADER_BYTES
       writer.add(frame)
       frames[index] = NO_BYTES
     }
     this.#bytes -= size
-    // A writer that is always ahead never empties the list: what has gone is cut off when it is the larger half.
+    // A busy writer never empties the array, so compact it once more than half is consumed.
     if (next * 2 > frames.length) {
       frames.splice(0, next)
       this.#first = 0
@@ -102,7 +102,7 @@ export class FramePacker {
   }
 }
 
-/** What the other side has packed. Holds one message at a time, so that a reader can stop at any frame. */
+/** Extracts frames from one message at a time, so that a reader can pause at any frame. */
 export class FrameUnpacker {
   readonly #frameBytesMax: number
   #message = NO_BYTES
@@ -115,25 +115,25 @@ export class FrameUnpacker {
     this.#frameBytesMax = frameBytesMax
   }
 
-  /** Set once `next` has come to it. */
+  /** Set once `next` has reached the end marker. */
   get end(): { readonly error: PlatformError | undefined } | undefined {
     return this.#end
   }
 
-  /** To be called when `next` has nothing more to give. */
+  /** Call only after `next` has returned undefined. */
   add(message: Buffer): void {
     this.#message = message
     this.#at = 0
   }
 
-  /** Throws `invalid` for what is no message, and `tooLarge`. */
+  /** Throws `invalid` or `tooLarge`. */
   next(): Buffer | undefined {
     while (this.#at < this.#message.length) {
       const from = this.#at + HEADER_BYTES
-      if (from > this.#message.length) throw malformed('a frame has half a header')
+      if (from > this.#message.length) throw malformed('truncated frame header')
       const header = this.#message.readUInt32BE(this.#at)
       this.#at = from + (header & LENGTH)
-      if (this.#at > this.#message.length) throw malformed('a frame ends too early')
+      if (this.#at > this.#message.length) throw malformed('truncated frame')
       const bytes = this.#message.subarray(from, this.#at)
       if (header >= END) {
         this.#end = { error: decodeEnd(bytes) }
@@ -150,7 +150,7 @@ export class FrameUnpacker {
   #addPart(bytes: Buffer): void {
     this.#partBytes += bytes.length
     if (this.#partBytes > this.#frameBytesMax)
-      throw new PlatformError(ERROR_CODES.tooLarge, `a frame has more than the ${this.#frameBytesMax} bytes that this node takes`)
+      throw new PlatformError(ERROR_CODES.tooLarge, `a frame exceeds this node's limit of ${this.#frameBytesMax} bytes`)
     this.#parts.push(bytes)
   }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The certificates of a node, which can be replaced while it runs: connections made from then on use the new ones, both ways, and those that are there stay.
+// A node's reloadable TLS certificates. New connections in both directions use the latest ones; existing connections stay open.
 import type { experimental } from '@grpc/grpc-js'
 import type { PemFile } from '#base/port/network'
 
-/** Shown by this node, and asked of the others: each certificate is for the host name `node-<node_id>`. */
+/** Mutual TLS files. Each node's certificate is issued for the host name `node-<node_id>`. */
 export interface ClusterTls {
   readonly cert: PemFile
   readonly key: PemFile
@@ -24,7 +24,7 @@ export class Certificates implements experimental.CertificateProvider {
     return this.#tls
   }
 
-  /** They must be usable. */
+  /** The caller must have validated the files. */
   replace(tls: ClusterTls): void {
     this.#tls = tls
     for (const listener of this.#authorityListeners) this.#tellAuthority(listener)
@@ -33,7 +33,7 @@ export class Certificates implements experimental.CertificateProvider {
 
   addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
     this.#authorityListeners.add(listener)
-    // gRPC listens to its own credentials only after this has returned, and takes no connection before it was told.
+    // Deferred: grpc-js subscribes to its credentials only after this returns, and accepts no connection before the first update.
     queueMicrotask(() => this.#tellAuthority(listener))
   }
 

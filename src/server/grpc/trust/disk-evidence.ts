@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides from the two sides of a handshake whether either node runs on an empty, stale or foreign disk, and whether this node must stop (R35, D-050).
+// Decides from a handshake whether either node runs on an empty, stale or foreign disk, and whether this node must stop. A node that
+// has lost its votes or log must not take part in Raft (D-050).
 import { isBrokerNode } from '#base/broker-node'
 import type { NodeId } from '#base/port/peer-transport'
 
@@ -22,7 +23,7 @@ export type DiskOrigin = (typeof DISK_ORIGINS)[number]
 /** In the order of their numbers in the handshake. */
 export const DISK_ORIGINS = ['member', 'empty', 'standalone', 'restored'] as const
 
-/** Where the data of a node belongs. */
+/** Identifies the cluster and disk generation that a node's data belongs to. */
 export interface Lineage {
   /** '' until the node has learnt it. */
   readonly clusterId: string
@@ -35,7 +36,7 @@ export const UNKNOWN_LINEAGE: Lineage = Object.freeze({ clusterId: '', generatio
 export interface DiskEvidence extends Lineage {
   /** The node knows a leader of the metadata. */
   readonly hasQuorum: boolean
-  /** Its record of the other side. */
+  /** The sender's record of the other node. */
   readonly record: PeerRecord
 }
 
@@ -48,9 +49,9 @@ export interface HandshakeSide {
 }
 
 export interface LocalSide extends Required<HandshakeSide> {
-  /** It has never completed a handshake with a node that has data. */
+  /** This node has never completed a handshake with a stateful node. */
   readonly isAlone: boolean
-  /** The peer's id is among the members of its own cluster. */
+  /** The peer's id is a member of this node's cluster. */
   readonly expectsPeer: boolean
 }
 
@@ -74,7 +75,7 @@ const NO_EVIDENCE: DiskEvidence = Object.freeze({ ...UNKNOWN_LINEAGE, hasQuorum:
 
 const evidenceOf = ({ evidence = NO_EVIDENCE }: HandshakeSide): DiskEvidence => evidence
 
-/** What the witness holds against the subject's disk. */
+/** The defect in the subject's disk that the witness's records show, if any. */
 function faultOf(subject: HandshakeSide, witness: HandshakeSide): DiskFault | undefined {
   const claimed = evidenceOf(subject)
   const { clusterId, record } = evidenceOf(witness)
@@ -91,7 +92,7 @@ function faultOf(subject: HandshakeSide, witness: HandshakeSide): DiskFault | un
 function mustStop(fault: DiskFault, self: LocalSide, peer: HandshakeSide): boolean {
   const { origin, clusterId } = self.evidence
   const witness = evidenceOf(peer)
-  // A node without data may have outlived the cluster that it remembers.
+  // A stateless broker may have outlived the cluster that it remembers.
   if (isBrokerNode(peer.node)) return false
   if (fault === 'stale' || (fault === 'retired' && clusterId === witness.clusterId)) return true
   if (origin === 'empty' && clusterId === '') return true

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes that send frames here and are not known by an address yet: they are answered where they say they are, as long as they send. A replica that was
-// away while members came and went learns who they are from its leader, which it can hear only if it can answer.
+// Tracks the advertised addresses of peers with an open Raft stream to this node. A replica that was offline during membership changes
+// may not know its leader's address, and must be able to reply before it can catch up.
 import type { NodeId } from '#base/port/peer-transport'
 
 interface Guest {
   readonly address: string
-  /** Streams of frames of it that are open. */
+  /** The peer's open Raft streams. */
   streams: number
 }
 
@@ -21,7 +21,7 @@ export class Guests {
     return new Map([...this.#guests].map(([node, { address }]) => [node, address]))
   }
 
-  /** A stream of it has begun. Gives what is to be called once when the stream is over. */
+  /** Registers a stream. Call the returned function once, when the stream ends. */
   enter(node: NodeId, address: string): () => void {
     const before = this.#guests.get(node)
     const guest = before?.address === address ? before : { address, streams: 0 }

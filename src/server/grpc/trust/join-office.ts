@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives the secret of the cluster to new nodes that have a join token, and asks for it.
+// Server and client of the call that exchanges a join token for the cluster secret.
 import { Client } from '@grpc/grpc-js'
 import type { JoinToken } from '#base/config/join-token'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
@@ -16,10 +16,10 @@ import { metadataOf } from './reception.ts'
 const CALL = 'Peer/Join'
 const QUESTION_KEY = 'robustmq-join-bin'
 const ID_BYTES = 12
-/** Of an answer. */
+/** Limit on the response. */
 const MESSAGE_BYTES_MAX = 4096
 
-/** The part of a member. */
+/** The server side, which runs on members. */
 export class JoinOffice {
   readonly #secret: string
   #claims: JoinClaims | undefined
@@ -29,14 +29,14 @@ export class JoinOffice {
     server.handleStrangers(CALL, QUESTION_KEY, (question) => this.#answer(question))
   }
 
-  /** This node knows from now on who has used which token. */
+  /** Starts accepting tokens, once the record of used ones is available. */
   open(claims: JoinClaims): void {
     this.#claims = claims
   }
 
   async #answer(question: Buffer): Promise<Buffer> {
     const asked = this.#secret === '' ? undefined : readJoinQuestion(this.#secret, question)
-    if (asked === undefined) throw new PlatformError(ERROR_CODES.refusedByPeer, 'the join token is not of this cluster')
+    if (asked === undefined) throw new PlatformError(ERROR_CODES.refusedByPeer, 'the join token does not belong to this cluster')
     if (this.#claims === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting')
     await this.#claims.claim(asked)
     return asked.answer()
@@ -49,7 +49,7 @@ export function drawJoinToken(random: Random, secret: string, endsMs: number, me
   return { ...name, key: tokenKey(secret, name), members }
 }
 
-/** Asks the members that the token names, as often as its owner likes: all questions count as one. */
+/** The client side. Tries the members named in the token; retries count as a single use of it. */
 export class JoinRequest {
   readonly #clock: Clock
   readonly #token: JoinToken
@@ -63,7 +63,7 @@ export class JoinRequest {
     this.#question = new JoinQuestion(token)
   }
 
-  /** The secret, or why no member has given it yet. Rejects with refusedByPeer when none will. */
+  /** Resolves with the secret or a retriable error. Rejects with `refusedByPeer` if the token is refused. */
   async ask(): Promise<{ readonly answer: string } | { readonly problem: string }> {
     let problem = ''
     for (const member of this.#token.members) {

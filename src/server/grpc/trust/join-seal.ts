@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the secret of the cluster gets to a new node. The join token has a key, which every member can derive from the secret: so none keeps it, and it says
-// nothing of the secret. Both sides draw a pair of X25519 for the one exchange, and the key of the token vouches for both of them. So the answer can be read
-// by the node that asked and by nobody else, also when the token becomes known later.
+// The key exchange that delivers the cluster secret to a new node. A join token carries a key derived from the secret by HMAC, so
+// members need not store it and it reveals nothing about the secret. That key authenticates an ephemeral X25519 exchange, which keeps
+// the response confidential even if the token leaks later.
 import {
   createCipheriv,
   createDecipheriv,
@@ -16,28 +16,28 @@ import { ERROR_CODES } from '#base/error-code'
 import { parseJsonObject } from '#base/text/json'
 import { isSeal } from './seal.ts'
 
-/** What tells one token from all others. */
+/** The public identity of a token. */
 export interface TokenName {
   readonly id: string
   readonly endsMs: number
 }
 
-/** The public half of a pair is 32 bytes, behind 12 that say what they are. */
+/** A 32-byte public key after a 12-byte SPKI header. */
 const POINT_BYTES = 44
 const MAC_BYTES = 32
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
-/** Each key is used for one answer. */
+/** A fixed nonce is safe because each key encrypts only one response. */
 const NONCE = Buffer.alloc(NONCE_BYTES)
 
 export const tokenKey = (secret: string, { id, endsMs }: TokenName): Buffer =>
   mac(Buffer.from(secret), 'token', Buffer.from(`${id}\n${endsMs}`))
 
-/** A new node's question, and what it makes of the answer. */
+/** The new node's side: builds the request and decrypts the response. */
 export class JoinQuestion {
   readonly #key: Buffer
   readonly #private: KeyObject
-  /** `point`, the seal over all, then the name of the token. */
+  /** The request: public key, MAC, token identity. */
   readonly bytes: Buffer
   readonly #point: Buffer
 
@@ -50,7 +50,7 @@ export class JoinQuestion {
     this.bytes = Buffer.concat([point, mac(key, 'question', point, name), name])
   }
 
-  /** The secret. Throws refusedByPeer when the answer is not from a member. */
+  /** Decrypts the secret. Throws `refusedByPeer` if the response is not from a member. */
   open(answer: Buffer): string {
     const point = answer.subarray(0, POINT_BYTES)
     const tag = answer.subarray(POINT_BYTES, POINT_BYTES + TAG_BYTES)
@@ -59,19 +59,19 @@ export class JoinQuestion {
       cipher.setAuthTag(tag)
       return Buffer.concat([cipher.update(answer.subarray(POINT_BYTES + TAG_BYTES)), cipher.final()]).toString()
     } catch (cause) {
-      throw new PlatformError(ERROR_CODES.refusedByPeer, 'whoever answers does not have the secret of the cluster', { cause })
+      throw new PlatformError(ERROR_CODES.refusedByPeer, 'the responding node does not have the secret of the cluster', { cause })
     }
   }
 }
 
 export interface AskedToken extends TokenName {
-  /** Who asks: the same in each repetition of a question. */
+  /** The requester's public key, which stays the same across retries. */
   readonly by: string
-  /** The secret, for the one who asks. */
+  /** Encrypts the secret for the requester. */
   answer(): Buffer
 }
 
-/** What a member makes of a question. Undefined when it was not asked with the key of a token. */
+/** Returns undefined unless the request is authenticated by a valid token key. */
 export function readJoinQuestion(secret: string, question: Buffer): AskedToken | undefined {
   const [point, seal] = [question.subarray(0, POINT_BYTES), question.subarray(POINT_BYTES, POINT_BYTES + MAC_BYTES)]
   const text = question.subarray(POINT_BYTES + MAC_BYTES)
@@ -106,6 +106,6 @@ function answerKey(key: Buffer, own: KeyObject, other: Buffer, asking: Buffer, a
   return mac(key, 'answer', diffieHellman({ privateKey: own, publicKey }), asking, answering)
 }
 
-/** Each part but the last has a length that follows from its kind. */
+/** Concatenation is unambiguous because every part but the last has a fixed length. */
 const mac = (key: Buffer, purpose: string, ...parts: readonly Buffer[]): Buffer =>
   parts.reduce((sum, part) => sum.update(part), createHmac('sha256', key).update(`robustmq join ${purpose}\n`)).digest()

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node remembers of its own disk and of its peers' disks. A node that comes back with another disk has lost its votes and its log (R35).
+// A node's durable record of its own disk and its peers' disks. A node that returns with another disk has lost its votes and its log.
 import type { NodeId } from '#base/port/peer-transport'
 import { type Lineage, NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from './disk-evidence.ts'
 
 export interface KnownPeers {
   readonly lineage: Lineage
-  /** No node with data has ever been admitted. */
+  /** No stateful peer has ever been admitted. */
   readonly isAlone: boolean
-  /** Of the members, as last known. */
+  /** The members' last known addresses. */
   readonly addresses: ReadonlyMap<NodeId, string>
   get(node: NodeId): PeerRecord
   /** Takes effect at once, and resolves when it is durable. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The file in which a node remembers its lineage and its peers' disks and addresses, and counts its own starts. Two lines, as the identity has: `Content`
-// as JSON and the CRC-32C of that line in hexadecimal. It is replaced as a whole: written beside its place, synced, renamed.
+// The `peers` file: this node's lineage and boot epoch, and its peers' disks and addresses. It has two lines, `Content` as JSON and
+// that line's CRC-32C in hexadecimal, and is replaced atomically.
 
 import { isBrokerNode } from '#base/broker-node'
 import { PlatformError } from '#base/error'
@@ -32,8 +32,8 @@ const NO_CONTENT: Content = Object.freeze({ version: VERSION, boot: 0, disks: {}
 
 export class PeerFile implements KnownPeers {
   /**
-   * Larger at every start of this node, so that its peers tell a late word of the one before from one of its successor (M4). It is the time, or
-   * one more than at the last start where the clock has gone back.
+   * Increases with every start, so that peers can reject late messages from a previous incarnation. It is the wall time, or the
+   * previous value plus one if the clock went backwards.
    */
   readonly bootEpoch: number
   /** For a readmitted node, the commit index of each Raft group after its previous disk was removed from it. */
@@ -44,7 +44,10 @@ export class PeerFile implements KnownPeers {
   #addresses: ReadonlyMap<NodeId, string>
   #writing: Promise<void> = Promise.resolve()
 
-  /** Counts this start, durably. `lineage` applies when there is no file yet. Rejects with dataDamaged, dataVersion, or what the disk says. */
+  /**
+   * Durably advances the boot epoch. `lineage` applies if there is no file yet. Rejects with `dataDamaged`, `dataVersion` or a disk
+   * error.
+   */
   static async open(disk: Disk, clock: Clock, lineage = UNKNOWN_LINEAGE): Promise<PeerFile> {
     const file = await PeerFile.inspect(disk, clock, lineage)
     await file.#write()
@@ -57,7 +60,7 @@ export class PeerFile implements KnownPeers {
     return new PeerFile(disk, Math.max(content.boot + 1, Math.floor(clock.realtime())), content)
   }
 
-  /** Writes the file of a node that has met nobody, in place of any other. */
+  /** Writes a file without any peers, replacing an existing one. */
   static create(disk: Disk, lineage: Lineage, rejoinIndexes: ReadonlyMap<number, number> = new Map()): Promise<void> {
     return new PeerFile(disk, 0, { ...NO_CONTENT, lineage, rejoinIndexes: Object.fromEntries(rejoinIndexes) }).#write()
   }
@@ -92,7 +95,7 @@ export class PeerFile implements KnownPeers {
     const { generation, disk, boot, ownBoot } = this.get(node)
     if (generation === record.generation && disk === record.disk && boot === record.boot && ownBoot === record.ownBoot) return this.#writing
     this.#records.set(node, record)
-    // The id of a node without data is never used again.
+    // A stateless broker's id is never reused, so its record need not be durable.
     return isBrokerNode(node) ? this.#writing : this.#write()
   }
 
@@ -107,13 +110,13 @@ export class PeerFile implements KnownPeers {
     return this.#write()
   }
 
-  /** Replaces those of before. Resolves when it is durable. */
+  /** Replaces the addresses and resolves when they are durable. */
   rememberAddresses(addresses: ReadonlyMap<NodeId, string>): Promise<void> {
     this.#addresses = new Map(addresses)
     return this.#write()
   }
 
-  /** One after the other; a write that fails fails those after it too, as what is on the disk is no longer known (R48). */
+  /** Serializes writes. A failure also fails all later writes, because the state on disk is then unknown. */
   #write(): Promise<void> {
     this.#writing = this.#writing.then(() => this.#replace())
     return this.#writing
@@ -149,8 +152,8 @@ async function read(disk: Disk): Promise<Buffer> {
 function decode(bytes: Buffer, path: string): Content {
   const content = decodeCheckedJson<Content>(bytes)
   if (content === undefined)
-    throw new PlatformError(ERROR_CODES.dataDamaged, `${path} is damaged: restore it from a copy of this node's data`)
+    throw new PlatformError(ERROR_CODES.dataDamaged, `${path} is corrupt: restore it from a copy of this node's data`)
   if (content.version > VERSION)
-    throw new PlatformError(ERROR_CODES.dataVersion, `${path} is of a newer version of RobustMQ: start that version`)
+    throw new PlatformError(ERROR_CODES.dataVersion, `${path} was written by a newer version of RobustMQ: start that version`)
   return content
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom a node accepts as its peers: of the same cluster, each on the one disk that is known for it, in its newest incarnation (R35, M4). Asked
-// when a peer calls, and when one is called.
+// Decides which peers to accept, for both incoming and outgoing connections. A peer must belong to the same cluster, run on the disk
+// recorded for it, and be its newest incarnation.
 import { must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
 import { disagreement, type SharedNumbers } from '#base/config/shared-numbers'
@@ -17,21 +17,21 @@ export interface NodeIdentity {
   readonly clusterName: string
   readonly nodeId: NodeId
   readonly diskId: string
-  /** Larger at every start of the node. */
+  /** Increases with every start. */
   readonly bootEpoch: number
-  /** Where the others reach it, 'host:port'. */
+  /** The advertised 'host:port'. */
   readonly address: string
-  /** It is an operator's command, with the configuration of that node. */
+  /** True for a CLI command that uses this node's configuration. */
   readonly isOperator?: boolean
-  /** Of its configuration: what must be the same on all nodes. */
+  /** Settings that must be equal on all nodes. */
   readonly numbers?: SharedNumbers
   readonly observer?: HandshakeObserver
 }
 
-/** The running node, as its handshakes need it. */
+/** Callbacks from the handshake to the running node. */
 export interface HandshakeObserver {
   hasQuorum(): boolean
-  /** Told of every authenticated peer. Must end the node when the verdict is 'stop'. */
+  /** Called for every authenticated peer. Must end the process if the verdict is 'stop'. */
   onVerdict(verdict: DiskVerdict, peer: Hello): void
 }
 
@@ -43,7 +43,7 @@ export const REFUSAL_REASONS = ['protocol', 'cluster', 'node', 'disk', 'boot', '
 export const refusal = (reason: RefusalReason, text: string, node: NodeId = 0): PlatformError =>
   new PlatformError(ERROR_CODES.refusedByPeer, text, { detail: { reason, node } })
 
-/** Whether a node, of which we know who it is, has said that it knows this one with another disk. */
+/** Whether an authenticated peer refused this node because of its disk. */
 export const isDiskLost = (error: PlatformError, self: NodeId): boolean =>
   refusalReasonOf(error) === 'disk' && error.detail['node'] === self
 
@@ -72,7 +72,7 @@ export class PeerRegistry {
     this.#protocol = protocol
   }
 
-  /** What this node says of itself to `peer`. */
+  /** Builds this node's hello for `peer`. */
   hello(peer: NodeId, nonce: Buffer): Hello {
     const { clusterName, nodeId, diskId, bootEpoch, address, isOperator = false, numbers = NO_NUMBERS } = this.self
     const identity = { cluster: clusterName, node: nodeId, disk: diskId, boot: bootEpoch, isOperator, address, numbers }
@@ -90,7 +90,7 @@ export class PeerRegistry {
     return this.#known.lineage.clusterId !== ''
   }
 
-  /** Why whoever names itself so cannot be dealt with; costs nothing and changes nothing. */
+  /** Checks a hello against this node's configuration and returns the refusal, if any. Has no side effects. */
   objection(peer: Hello, address: string): PlatformError | undefined {
     const { clusterName, nodeId, isOperator = false } = this.self
     const who = peer.isOperator ? `an operator's command (${address})` : `node ${peer.node} (${address})`
@@ -103,12 +103,12 @@ export class PeerRegistry {
     if (peer.cluster !== clusterName)
       return refusal(
         'cluster',
-        `${who} is of cluster "${peer.cluster}", node ${nodeId} of "${clusterName}": correct cluster_name, or the address in meta_addrs`,
+        `${who} belongs to cluster "${peer.cluster}", node ${nodeId} to "${clusterName}": correct cluster_name, or the address in meta_addrs`,
       )
     if (peer.node === nodeId && !peer.isOperator && !isOperator)
-      return refusal('node', `${who} has the node_id of the node that it meets: give each node its own`)
+      return refusal('node', `${who} has the same node_id as its peer: give each node its own`)
     if (peer.peer !== nodeId)
-      return refusal('node', `${who} takes node ${nodeId} for node ${peer.peer}: correct the addresses in meta_addrs, or node_id`)
+      return refusal('node', `${who} expected node ${peer.peer} but reached node ${nodeId}: correct the addresses in meta_addrs, or node_id`)
     const different = disagreement(this.self.numbers ?? NO_NUMBERS, peer.numbers)
     if (different !== undefined)
       return refusal(
@@ -119,9 +119,9 @@ export class PeerRegistry {
     return undefined
   }
 
-  /** The version that is spoken with a peer that there is no objection to. */
+  /** The negotiated protocol version. The hello must have passed `validateHello`. */
   protocolWith(peer: Hello): number {
-    return must(highestCommon(peer.protocol, this.#protocol), 'who shares no protocol was refused')
+    return must(highestCommon(peer.protocol, this.#protocol), 'a peer without a common protocol was refused')
   }
 
   /**
@@ -135,13 +135,13 @@ export class PeerRegistry {
     if (isOperator) return observer?.onVerdict({ kind: 'accept' }, peer)
     const before = this.#known.get(node)
     if (before.disk === disk && boot < (this.#boots.get(node) ?? 0))
-      throw refusal('boot', `node ${node} has started again since; this is a word of the process before`)
+      throw refusal('boot', `node ${node} has restarted; this handshake is from its previous incarnation`)
     const verdict = this.compare(peer)
     observer?.onVerdict(verdict, peer)
     if (verdict.kind !== 'accept') throw refusal('disk', refusalText(verdict, nodeId, node), verdict.kind === 'refuse' ? node : 0)
     this.#boots.set(node, boot)
     const generation = evidence?.generation ?? 0
-    // The peer keeps no `ownBoot` when it is of an earlier release, nor for a node without data.
+    // A peer stores no `ownBoot` if it runs an earlier release or if this node is a stateless broker.
     const isTracked = evidence !== undefined && !isBrokerNode(nodeId)
     const confirmed = hasAdmittedUs ? boot : (generation === before.generation ? before : NEVER_MET).boot
     await this.#known.remember(node, { generation, disk, boot: isTracked ? confirmed : 0, ownBoot: bootEpoch })

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who is at the other end of the connections that this node has accepted. A peer meets, then proves that it has the secret; from then on every
-// call of that connection carries the proof. A connection is its address: nobody else can have it while it lasts. One socket may join it, by a ticket.
+// The server side of the peer handshake. Nodes exchange hellos (Meet), then the client proves that it has the cluster secret (Prove).
+// Every later call carries that proof, which is bound to the connection's remote address. A single-use ticket lets one dedicated
+// socket join the session.
 import { checkServerIdentity } from 'node:tls'
 import { Metadata } from '@grpc/grpc-js'
 import { messageOf, type PlatformError } from '#base/error'
@@ -16,13 +17,13 @@ export const HELLO_KEY = 'robustmq-hello-bin'
 export const PROOF_KEY = 'robustmq-proof-bin'
 export const NONCE_BYTES = 16
 
-/** Connections that have met and not yet proved anything, and those that have. Beyond, the one that was quiet for longest is forgotten, and meets again. */
+/** Limits on pending handshakes and on sessions. The least recently used is evicted and must repeat the handshake. */
 const MEETINGS_MAX = 256
 const SESSIONS_MAX = 1024
 
 const OPERATOR: RpcPeer = Object.freeze({ nodeId: 0, bootEpoch: 0 })
 
-/** Whether the caller is a node of the cluster, and no command of its operator. */
+/** Whether the caller is a node and not a CLI command. */
 export const isNode = ({ peer }: Session): boolean => peer.nodeId !== OPERATOR.nodeId
 
 interface Meeting {
@@ -31,12 +32,12 @@ interface Meeting {
   readonly ticket: Buffer
 }
 
-/** A connection of a peer that was taken in. */
+/** An authenticated connection. */
 export interface Session {
-  /** Node 0 is an operator's command. */
+  /** Node 0 is a CLI command. */
   readonly peer: RpcPeer
   readonly proof: Buffer
-  /** Where the peer is reached, as it says; '' for nowhere. */
+  /** The peer's advertised address; '' if it has none. */
   readonly address: string
   readonly protocol: number
 }
@@ -45,10 +46,10 @@ export class Reception {
   readonly #random: Random
   readonly #registry: PeerRegistry
   readonly #protection: ClusterProtection
-  /** By the address of the other end. */
+  /** Indexed by remote address. */
   readonly #meetings = new Map<string, Meeting>()
   readonly #sessions = new Map<string, Session>()
-  /** By the tickets that have not been shown. */
+  /** Sessions by unredeemed ticket. */
   readonly #tickets = new Map<string, Session>()
 
   constructor(random: Random, registry: PeerRegistry, protection: ClusterProtection) {
@@ -57,7 +58,7 @@ export class Reception {
     this.#protection = protection
   }
 
-  /** The answer to a peer that names itself. Throws when it is not to be dealt with. */
+  /** Validates the client's hello and returns this node's signed hello. Throws if the client is refused. */
   meet(call: ServerCall): Buffer {
     const given = callerHello(call)
     const hello = decodeHello(given)
@@ -71,7 +72,7 @@ export class Reception {
     return encodeSealed({ hello: own, seal: sealOfCalled(secret, given, own) })
   }
 
-  /** Takes in whoever proves to be the one that has met on this connection. */
+  /** Verifies the proof for this connection's pending handshake and creates the session. */
   async prove(call: ServerCall): Promise<void> {
     const address = call.getPeer()
     const meeting = this.#meetings.get(address)
@@ -87,7 +88,7 @@ export class Reception {
     keep(this.#tickets, ticket.toString('hex'), session, SESSIONS_MAX)
   }
 
-  /** The session that a socket belongs to; undefined as for a call. A ticket holds once, so that it is of no use to anybody who has seen it. */
+  /** Returns the current session that a ticket belongs to, if any. Tickets are single-use to prevent replay. */
   redeem(ticket: Buffer): Session | undefined {
     const key = ticket.toString('hex')
     const session = this.#tickets.get(key)
@@ -95,7 +96,7 @@ export class Reception {
     return session !== undefined && this.isNewest(session) ? session : undefined
   }
 
-  /** Undefined for a call that does not come from a peer that was taken in, or from one that has started again since. */
+  /** Undefined if the call is not authenticated or the peer has since restarted. */
   sessionOf(call: ServerCall): Session | undefined {
     const address = call.getPeer()
     const session = this.#sessions.get(address)
@@ -104,7 +105,7 @@ export class Reception {
     return session
   }
 
-  /** The lowest version spoken with a node on a connection of its present incarnation; 0 when there is none. */
+  /** The lowest protocol version among current sessions with nodes; 0 if there are none. */
   lowestProtocol(): number {
     const nodes = [...this.#sessions.values()].filter((session) => isNode(session) && this.isNewest(session))
     return nodes.length === 0 ? 0 : Math.min(...nodes.map(({ protocol }) => protocol))
@@ -129,20 +130,19 @@ const callerHello = (call: ServerCall): Buffer => binary(call, HELLO_KEY)
 
 const callerProof = (call: ServerCall): Buffer => binary(call, PROOF_KEY)
 
-/** What a caller shows under `key`; empty when it shows nothing. */
+/** The binary header `key`; empty if absent. */
 export function binary({ metadata }: ServerCall, key: string): Buffer {
   const value = metadata.get(key)[0]
   return value instanceof Buffer ? value : Buffer.alloc(0)
 }
 
-/** The metadata with which a caller shows one thing. */
 export function metadataOf(key: string, value: Buffer): Metadata {
   const metadata = new Metadata()
   metadata.set(key, value)
   return metadata
 }
 
-/** Puts an entry last, and drops the first where there are too many. */
+/** Inserts an entry as the most recently used, and evicts the oldest beyond `max`. */
 function keep<T>(entries: Map<string, T>, key: string, value: T, max: number): void {
   entries.delete(key)
   entries.set(key, value)

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Proofs that a node has the secret of the cluster. The secret itself is never sent; what is sent holds for one meeting of two
-// nodes, as each of them has put a nonce of its own into it. It tells who is at the other end; against those who can change what is under way, use TLS.
+// HMAC proofs that a node knows the cluster secret, which is never sent. Each proof covers both hellos and their nonces, so it is
+// valid for one handshake. This authenticates peers but does not protect traffic from tampering; that requires TLS.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 
-/** Made by whoever was called, over what both have said. */
+/** Sent by the server with its hello. */
 export const sealOfCalled = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'called', caller, called)
 
-/** Made by the caller: with it, every call of the connection shows that it comes from the same node. */
+/** Sent by the client with every call on the connection. */
 export const sealOfCaller = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'caller', caller, called)
 
-/** Made by the caller, and shown once: by a socket that is to belong to this meeting. */
+/** Presented once by the client, to attach a dedicated socket to the session. */
 export const sealOfSocket = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'socket', caller, called)
 
-/** In constant time. */
+/** Compares in constant time. */
 export const isSeal = (expected: Buffer, given: Buffer): boolean => expected.length === given.length && timingSafeEqual(expected, given)
 
 function seal(secret: string, purpose: string, caller: Buffer, called: Buffer): Buffer {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A call of gRPC as a wire.
+// Implements Wire over a bidirectional gRPC call.
 
 import { type ClientDuplexStream, status as GRPC, Metadata, type StatusObject } from '@grpc/grpc-js'
 import { asOneBuffer, type Gathered } from '#base/binary/gathered'
@@ -10,7 +10,7 @@ import type { CallerWire, ServedWire, Wire, WireListener } from './wire.ts'
 
 class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> implements Wire {
   protected readonly call: Call
-  /** Undefined once it was told its last. */
+  /** Undefined after the final callback. */
   protected listener: WireListener | undefined
 
   constructor(call: Call) {
@@ -50,10 +50,10 @@ class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> imp
 export class GrpcCallerWire extends GrpcWire<ClientDuplexStream<Buffer, Buffer>> implements CallerWire {
   constructor(call: ClientDuplexStream<Buffer, Buffer>, failureOf: (status: StatusObject) => PlatformError) {
     super(call)
-    // A failure is told as the status. The same is also told as an error, which must have a listener.
+    // Every outcome arrives as 'status'. Failures are also emitted as 'error', which needs a listener.
     call.on('error', () => undefined)
     call.once('metadata', () => this.listener?.onAccepted?.())
-    // What was written before a regular end may still wait for its reader.
+    // After a normal end, unread messages may still be buffered.
     call.once('status', (status: StatusObject) => status.code === GRPC.OK || this.takeListener()?.onBreak(failureOf(status)))
   }
 

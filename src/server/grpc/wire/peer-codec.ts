@@ -9,22 +9,21 @@ import { malformed } from '#contract/proto/message-codec'
 import { DISK_ORIGINS, type DiskEvidence } from '../trust/disk-evidence.ts'
 import type { ProtocolRange } from './protocol-version.ts'
 
-/** A node as it names itself. */
+/** The identity that each side sends in the handshake. */
 export interface Hello {
   readonly protocol: ProtocolRange
   readonly cluster: string
   readonly node: number
   readonly disk: string
   readonly boot: number
-  /** Of the caller: whom it means to call. Of the called: who calls. */
+  /** The node that the sender expects at the other end. */
   readonly peer: number
-  /** Never the same again. */
   readonly nonce: Buffer
-  /** The caller is no node: it is an operator's command, with the configuration of that node. */
+  /** The sender is a CLI command that uses the node's configuration. */
   readonly isOperator: boolean
-  /** Where the node is reached, 'host:port'; '' for nowhere. */
+  /** The advertised 'host:port'; '' if there is none. */
   readonly address: string
-  /** Of its configuration: what must be the same on all nodes. Empty for an operator's command, and for a release that does not say. */
+  /** Settings that must be equal on all nodes. Empty for CLI commands and earlier releases. */
   readonly numbers: ReadonlyMap<string, number>
   /** Absent for a release that sends none. */
   readonly evidence?: DiskEvidence

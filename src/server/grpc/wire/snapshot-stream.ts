@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Snapshots on their way (R38): a header, chunks with a CRC each, and an end with the size and the SHA-256 of all of them. Both sides hold one
-// chunk at a time, and learn how it ended (R40).
+// Transfers a snapshot as a header, chunks with a CRC each, and a trailer with the total size and SHA-256. Each side holds one chunk
+// at a time, and both learn the outcome.
 import { createHash } from 'node:crypto'
 import type { ClientDuplexStream, StatusObject } from '@grpc/grpc-js'
 import { status as GRPC } from '@grpc/grpc-js'
@@ -14,15 +14,15 @@ import { failureOf } from './status.ts'
 
 type OutgoingStream = ClientDuplexStream<Buffer, Buffer>
 
-/** Resolves when the receiver has taken all of it. Rejects with what the receiver says, with `unreachable`, or with what the chunks reject with. */
+/** Resolves when the receiver has accepted the snapshot. Rejects with the receiver's error, `unreachable` or an error from `chunks`. */
 export async function sendSnapshot(stream: OutgoingStream, to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
   const end = endOf(stream, to)
-  // It may come while a chunk is awaited; whether it is a failure is asked at the next write.
+  // The stream may end while a chunk is awaited. The next write observes the rejection.
   end.catch(() => undefined)
   const digest = createHash('sha256')
   let size = 0
   try {
-    // Before the receiver has answered, gRPC itself would hold whatever is written.
+    // Until the receiver responds, grpc-js would buffer every write.
     await Promise.race([answered(stream), end.then(refuseEarlyEnd)])
     await write(stream, encodeSnapshotHeader(header), end)
     for await (const chunk of chunks) {
@@ -39,7 +39,7 @@ export async function sendSnapshot(stream: OutgoingStream, to: NodeId, header: B
   await end
 }
 
-/** The first message of a snapshot, and the chunks after it, which throw when the stream breaks or is not what was sent. */
+/** Reads the header. Iterating `chunks` throws if the stream breaks or fails verification. */
 export async function receiveSnapshot(call: ServerCall): Promise<{ readonly header: Buffer; readonly chunks: AsyncIterable<Buffer> }> {
   const messages = call[Symbol.asyncIterator]() as AsyncIterator<Buffer>
   const first = await nextPart(messages)
@@ -60,7 +60,7 @@ async function* chunksOf(messages: AsyncIterator<Buffer>): AsyncIterable<Buffer>
         break
       case 'end':
         if (part.size === size && digest.digest().equals(part.digest)) return
-        throw new PlatformError(ERROR_CODES.invalid, 'a snapshot that has arrived is not the one that was sent', { detail: { size } })
+        throw new PlatformError(ERROR_CODES.invalid, 'size or digest mismatch in a received snapshot', { detail: { size } })
       default:
         throw malformed('a snapshot has a second header')
     }
@@ -76,29 +76,29 @@ async function nextPart(messages: AsyncIterator<Buffer>): Promise<ReturnType<typ
 }
 
 const broken = (cause: unknown): PlatformError =>
-  new PlatformError(ERROR_CODES.unreachable, 'the stream of a snapshot broke before its end', { cause })
+  new PlatformError(ERROR_CODES.unreachable, 'the snapshot stream broke before its end', { cause })
 
 const answered = (stream: OutgoingStream): Promise<void> => new Promise((resolve) => stream.once('metadata', () => resolve()))
 
 function endOf(stream: OutgoingStream, to: NodeId): Promise<void> {
   return new Promise((resolve, reject) => {
-    // The end is told as the status. The same is also told as an error, which must have a listener.
+    // Every outcome arrives as 'status'. Failures are also emitted as 'error', which needs a listener.
     stream.on('error', () => undefined)
     stream.once('status', (status: StatusObject) => {
       if (status.code === GRPC.OK) resolve()
-      const text = `the stream of a snapshot to node ${to} broke: ${status.details}`
+      const text = `the snapshot stream to node ${to} broke: ${status.details}`
       reject(failureOf(status) ?? new PlatformError(ERROR_CODES.unreachable, text, { detail: { node: to } }))
     })
     stream.resume()
   })
 }
 
-/** Resolves when there is room for the next message; rejects when the stream has ended. */
+/** Resolves when the next message may be written. Rejects if the stream has ended. */
 async function write(stream: OutgoingStream, message: Buffer, end: Promise<void>): Promise<void> {
   const written = new Promise<void>((resolve) => stream.write(message, () => resolve()))
   await Promise.race([written, end.then(refuseEarlyEnd)])
 }
 
 function refuseEarlyEnd(): never {
-  throw new PlatformError(ERROR_CODES.unreachable, 'the receiver of a snapshot ended the stream before it had all of it')
+  throw new PlatformError(ERROR_CODES.unreachable, 'the receiver ended the snapshot stream early')
 }

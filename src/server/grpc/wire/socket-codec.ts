@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What two nodes say to each other on the socket of a stream.
+// Wire format of a stream's dedicated socket.
 //
-//   caller   = greeting, element*
-//   called   = TAKEN, element*                 or it closes the socket, and the caller uses gRPC
-//   greeting = MARK, ticket, length, call      ticket: 32 bytes (seal.ts); length: 8 bits; call: "Service/method"
+//   client   = preface, element*
+//   server   = PREFACE_ACK, element*           or it closes the socket, and the client uses gRPC
+//   preface  = MARK, ticket, length, call      ticket: 32 bytes; length: 8 bits; call: "Service/method"
 //   element  = header, bytes                   header: 32 bits, big-endian: the kind in the upper 3, the count of bytes in the others
 //
-// The bytes of `room` are 32 bits: how many more bytes of messages the reader has taken. Those of `failure` are an outcome (status.ts).
+// A `credit` element holds a u32: the message bytes consumed since the last one. A `failure` holds an outcome (status.ts).
 import { setUint32 } from '#base/binary/bytes'
 import { behindHeader, byteCountOf, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
-/** No connection of HTTP/2 begins with this byte. */
+/** No HTTP/2 connection starts with this byte. */
 export const MARK = 0xd7
 export const TAKEN = 1
 export const TICKET_BYTES = 32
@@ -32,11 +32,11 @@ export function encodeElement(kind: number, bytes: Gathered): Gathered {
   return writer.finish()
 }
 
-/** Finds the elements in what a socket brings. Each is copied once, into memory of its own: chunks are only borrowed, and logs keep entries for long. */
+/** Parses elements from socket chunks. Each is copied once into its own buffer, because chunks are reused and logs retain entries. */
 export class ElementReader {
   readonly #bytesMax: number
   readonly #take: (kind: number, bytes: Buffer) => void
-  /** Of the element that is being read. */
+  /** State of the element being read. */
   #header = 0
   #headerBytes = 0
   #bytes: Buffer | undefined
@@ -47,7 +47,7 @@ export class ElementReader {
     this.#take = take
   }
 
-  /** Returns a refusal of an element that is too large; nothing is to be added after that. */
+  /** Returns an error if an element is too large, after which the reader must not be used. */
   add(chunk: Buffer): PlatformError | undefined {
     for (let at = 0; at < chunk.length; ) {
       for (; this.#headerBytes < HEADER_BYTES && at < chunk.length; this.#headerBytes++)
@@ -55,7 +55,7 @@ export class ElementReader {
       if (this.#headerBytes < HEADER_BYTES) break
       const length = this.#header & LENGTH
       if (length > this.#bytesMax)
-        return new PlatformError(ERROR_CODES.tooLarge, `a message of ${length} bytes is larger than the ${this.#bytesMax} that nodes take`)
+        return new PlatformError(ERROR_CODES.tooLarge, `a message of ${length} bytes exceeds the limit of ${this.#bytesMax} bytes between nodes`)
       const end = Math.min(chunk.length, at + length - this.#filled)
       this.#bytes ??= Buffer.allocUnsafeSlow(length)
       this.#filled += chunk.copy(this.#bytes, this.#filled, at, end)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the socket of a stream begins. It goes to the port of gRPC, and shows the ticket of a meeting that has just been held there.
+// Opens and accepts dedicated stream sockets. They share the gRPC port and authenticate with the ticket from a preceding handshake.
 import type { Http2SecureServer, Http2Server } from 'node:http2'
 import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
@@ -9,7 +9,7 @@ import { certificateName } from '../grpc-options.ts'
 import type { ClusterTls } from '../trust/certificates.ts'
 import { encodeGreeting, MARK, TAKEN, TICKET_BYTES } from './socket-codec.ts'
 
-/** For a greeting, and for its answer. */
+/** Timeout for the preface and its acknowledgement. */
 const GREETING_MS = 5_000
 
 export interface Greeting {
@@ -25,7 +25,7 @@ export interface SocketTarget {
   readonly tls: ClusterTls | undefined
 }
 
-/** Resolves with a socket that the node has taken; with undefined when it has not, whatever the reason. */
+/** Resolves with the socket once the peer accepts it, or with undefined on any failure. */
 export async function greet(clock: Clock, { node, address, tls }: SocketTarget, { ticket, call }: Greeting): Promise<Socket | undefined> {
   const [, host, port] = /^\[?(.+?)\]?:(\d+)$/.exec(address) ?? []
   if (host === undefined) return undefined
@@ -43,14 +43,14 @@ export async function greet(clock: Clock, { node, address, tls }: SocketTarget, 
   return undefined
 }
 
-/** Gives what serves a socket with this greeting; undefined to refuse it. */
+/** Returns the handler for a socket with this preface, or undefined to refuse it. */
 export type Admission = (greeting: Greeting) => ((socket: Socket) => void) | undefined
 
-/** Picks the sockets of streams out of the connections that the servers of HTTP/2 accept. */
+/** Separates stream sockets from the HTTP/2 connections on the same port. */
 export class SocketDoor {
   readonly #clock: Clock
   readonly #admit: Admission
-  /** Those that were not left to HTTP/2. */
+  /** Sockets that were not passed to the HTTP/2 server. */
   readonly #sockets = new Set<Socket>()
 
   constructor(clock: Clock, admit: Admission) {
@@ -58,7 +58,7 @@ export class SocketDoor {
     this.#admit = admit
   }
 
-  /** For a server without TLS, whose connections are told apart by their first byte. */
+  /** Without TLS, stream sockets are recognized by their first byte. */
   standBefore(server: Http2Server): void {
     const listeners = server.listeners('connection')
     server.removeAllListeners('connection')
@@ -69,7 +69,7 @@ export class SocketDoor {
     })
   }
 
-  /** For a server with TLS: the socket of a stream names no protocol in its handshake. */
+  /** With TLS, stream sockets are recognized by the absence of ALPN. */
   standBehind(server: Http2SecureServer): void {
     server.on('unknownProtocol', (socket) => void this.#enter(socket, () => socket.destroy()))
   }
@@ -78,7 +78,7 @@ export class SocketDoor {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** `leave` is called when the socket is none of a stream; nothing of it has been read then. */
+  /** Calls `fallback`, with no bytes consumed, if this is not a stream socket. */
   async #enter(socket: Socket, leave: () => void): Promise<void> {
     const late = watch(this.#clock, socket)
     this.#sockets.add(socket)
@@ -116,7 +116,7 @@ async function readGreeting(socket: Socket): Promise<Greeting | undefined> {
   return head && call && { ticket: head.subarray(0, TICKET_BYTES), call: call.toString() }
 }
 
-/** Undefined when the socket closes first. What has come behind these bytes stays in the socket. */
+/** Reads exactly `count` bytes. Resolves with undefined if the socket closes first. */
 function readBytes(socket: Socket, count: number): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const look = (): void => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A wire on a socket of its own. The socket is read also while its listener pauses, so that a node that has fallen silent is always noticed; what bounds the messages
-// that wait is the room which the reader reports.
+// Implements Wire over a dedicated socket, with credit-based flow control. The socket is read even while the listener is paused, so
+// that keepalives still arrive and a dead peer is detected.
 
 import type { Socket } from 'node:net'
 import { byteCountOf, type Gathered, isOnePiece, withoutPrefix } from '#base/binary/gathered'
@@ -13,26 +13,26 @@ import { ElementReader, encodeElement, KIND } from './socket-codec.ts'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
 import type { CallerWire, ServedWire, WireListener } from './wire.ts'
 
-/** Each side says something between two looks. Looks are counted, not time: a pause of this process is no silence of the other one. */
+/** Each side sends a keepalive per tick. Ticks are counted instead of time, so a local stall is not mistaken for a silent peer. */
 const LOOK_MS = 1_000
 const SILENT_LOOKS_MAX = 4
 const ROOM_BYTES = 4
-/** Room is reported when it is so much, and at each look. */
+/** Credit is returned at this threshold, and on every tick as the keepalive. */
 const REPORTED_BYTES = WINDOW_BYTES / 4
 
-/** The way to a socket past its stream. */
+/** Socket I/O that bypasses the Node.js stream layer. */
 export interface DirectSocket {
-  /** Tells `onData` of all that the socket brings once it is resumed. A chunk is valid only during that call. */
+  /** Calls `onData` for all input once the socket is resumed. A chunk is valid only during the call. */
   read(onData: (chunk: Buffer) => void): void
-  /** Returns how many of the bytes have left, behind all that the stream was given. The rest is for the stream. */
+  /** Returns the number of bytes written, preserving order with earlier stream writes. The caller writes the rest to the stream. */
   write(bytes: Gathered): number
 }
 
 export interface SocketWireOptions {
-  /** Of one message, either way. */
+  /** Applies in both directions. */
   readonly messageBytesMax: number
   readonly directSocket: (socket: Socket) => DirectSocket
-  /** Makes the failure of a connection that broke. */
+  /** Creates the error for a broken connection. */
   readonly broken: (reason: string) => PlatformError
 }
 
@@ -42,17 +42,17 @@ export class SocketWire implements CallerWire, ServedWire {
   readonly #clock: Clock
   readonly #options: SocketWireOptions
   readonly #reader: ElementReader
-  /** Undefined once it was told its last. */
+  /** Undefined after the final callback. */
   #listener: WireListener | undefined
   #timer: Timer | undefined
   #silentLooks = 0
-  /** Of messages that were written, and that the reader has not reported as taken. */
+  /** Message bytes sent for which no credit has been returned. */
   #unreportedBytes = 0
-  /** Writers that wait for the room of the reader. */
+  /** Writers waiting for credit. */
   #held: (() => void)[] = []
-  /** Of messages that were told here since the last report. */
+  /** Message bytes delivered since credit was last returned. */
   #takenBytes = 0
-  /** Messages that came during a pause, or behind such. */
+  /** Messages received but not yet delivered because of a pause. */
   readonly #waiting: Buffer[] = []
   #waitingBytes = 0
   #isPaused = false
@@ -60,7 +60,7 @@ export class SocketWire implements CallerWire, ServedWire {
   #hasOtherEnded = false
   #hasFailed = false
 
-  /** The greeting was said and answered. */
+  /** The socket's handshake must be complete. */
   constructor(socket: Socket, clock: Clock, options: SocketWireOptions) {
     this.#socket = socket
     this.#direct = options.directSocket(socket)
@@ -74,7 +74,7 @@ export class SocketWire implements CallerWire, ServedWire {
     socket.on('end', () => socket.destroy())
     socket.on('close', () => {
       this.#timer?.cancel()
-      // What came before a regular end may still wait for its reader.
+      // After a normal end, unread messages may still be buffered.
       if (!this.#hasOtherEnded) this.#break(options.broken(reason))
     })
     this.#timer = clock.after(LOOK_MS, this.#look)
@@ -121,7 +121,7 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#socket.destroy()
   }
 
-  /** What still comes is read and dropped: unread bytes would turn the close into a reset, which takes the failure with it. */
+  /** Keeps reading and discarding: unread input would turn the close into a TCP reset, and the peer could lose the error. */
   fail(error: PlatformError): void {
     this.#listener = undefined
     this.#say(KIND.failure, encodeOutcome(error))
@@ -129,7 +129,7 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#socket.resume().end()
   }
 
-  /** True when all of the element has left. Else `written` is called as `write` promises. */
+  /** Returns true if the element was fully written. Otherwise calls `written` later, as `Wire.write` specifies. */
   #say(kind: number, bytes: Gathered, written?: () => void): boolean {
     if (!this.#socket.writable) return false
     const element = encodeElement(kind, bytes)
@@ -139,7 +139,7 @@ export class SocketWire implements CallerWire, ServedWire {
     return false
   }
 
-  /** All pieces leave in one system call. */
+  /** Writes all pieces in one system call. */
   #giveToStream(pieces: readonly Buffer[], written: (() => void) | undefined): void {
     const left = (error?: Error | null): void => {
       if (error == null && written !== undefined && this.#hasRoomOrHolds(written)) written()
@@ -150,7 +150,7 @@ export class SocketWire implements CallerWire, ServedWire {
     socket.uncork()
   }
 
-  /** False when the reader has no room: then `written` is called once it has. */
+  /** Returns false if the window is full, and then calls `written` when credit arrives. */
   #hasRoomOrHolds(written: () => void): boolean {
     if (this.#unreportedBytes < WINDOW_BYTES) return true
     this.#held.push(written)
@@ -163,7 +163,7 @@ export class SocketWire implements CallerWire, ServedWire {
     listener?.onBreak(error)
   }
 
-  /** The other node has done wrong. */
+  /** Fails the stream after a protocol violation by the peer. */
   #refuse(error: PlatformError): void {
     const listener = this.#listener
     this.fail(error)
@@ -186,13 +186,13 @@ export class SocketWire implements CallerWire, ServedWire {
       if (this.#hasEnded) this.#socket.end()
       this.#tellWaiting()
     } else if (kind === KIND.failure && bytes.length >= OUTCOME_BYTES_MIN)
-      this.#break(decodeOutcome(bytes) ?? this.#options.broken('the other node broke it off'))
+      this.#break(decodeOutcome(bytes) ?? this.#options.broken('the other node aborted it'))
     else this.#refuse(malformed(`a stream has an element of kind ${kind} with ${bytes.length} bytes`))
   }
 
   #takeMessage(message: Buffer): void {
     if (!this.#isPaused && this.#waiting.length === 0) this.#tell(message)
-    else if (this.#waitingBytes > 2 * WINDOW_BYTES) this.#refuse(malformed('a stream has more messages than its reader has room for'))
+    else if (this.#waitingBytes > 2 * WINDOW_BYTES) this.#refuse(malformed('a stream exceeded its flow-control window'))
     else {
       this.#waiting.push(message)
       this.#waitingBytes += message.length

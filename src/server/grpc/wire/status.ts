@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Failures on their way between nodes: the status that gRPC knows, and beside it the number of our own code, by which the other side
-// makes the same failure again.
+// Carries PlatformErrors between nodes as a gRPC status, with the error code in metadata so that the peer can reconstruct them.
 import { status as GRPC, Metadata, type StatusObject } from '@grpc/grpc-js'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 
-/** The one table of codes and statuses. */
 const STATUS: Readonly<Record<keyof typeof ERROR_CODES, GRPC>> = Object.freeze({
   internal: GRPC.INTERNAL,
   configInvalid: GRPC.FAILED_PRECONDITION,
@@ -43,17 +41,17 @@ const STATUS_OF: ReadonlyMap<ErrorCode, GRPC> = new Map(
 const CODE_OF_NUMBER: ReadonlyMap<string, ErrorCode> = new Map(Object.values(ERROR_CODES).map((code) => [String(code.number), code]))
 
 const CODE_KEY = 'robustmq-code'
-/** Who was refused, and why in one word. */
+/** Details of a handshake refusal. */
 const NODE_KEY = 'robustmq-node'
 const REASON_KEY = 'robustmq-reason'
-/** Headers are bounded, and the words of an error are not. */
+/** Error messages are truncated to fit in a header. */
 const DETAILS_CHARACTERS_MAX = 1024
 
-/** What is thrown and is no PlatformError is a bug of the service: its words stay on this side. */
+/** Any error other than a PlatformError is a bug, and its message is not sent to the peer. */
 export const toldFailure = (cause: unknown): PlatformError =>
-  isPlatformError(cause) ? cause : new PlatformError(ERROR_CODES.internal, 'the other node failed; its log says how')
+  isPlatformError(cause) ? cause : new PlatformError(ERROR_CODES.internal, 'internal error on the other node; see its log')
 
-/** What ends a call of the server. It is an Error because a stream takes its end as one. */
+/** The failure of a server call, in the form that grpc-js expects as an 'error' event. */
 export class CallFailure extends Error {
   override readonly name = 'CallFailure'
   readonly code: GRPC
@@ -64,7 +62,7 @@ export class CallFailure extends Error {
     const failure = toldFailure(cause)
     super(failure.message, { cause })
     this.code = STATUS_OF.get(failure.code) ?? GRPC.INTERNAL
-    // The other half of a pair that was cut apart cannot be encoded.
+    // Truncation may leave a lone surrogate, which cannot be encoded.
     this.details = failure.message.slice(0, DETAILS_CHARACTERS_MAX).replace(/\p{Surrogate}/gu, '?')
     this.metadata.set(CODE_KEY, String(failure.code.number))
     if (failure.code !== ERROR_CODES.refusedByPeer) return
@@ -76,21 +74,21 @@ export class CallFailure extends Error {
 
 export const OUTCOME_BYTES_MIN = 2
 
-/** How a stream ends, said in the stream: the number of the error or 0 in 16 bits, and its message in UTF-8. */
+/** Encodes a stream's final status: a u16 error code (0 for success) and a UTF-8 message. */
 export function encodeOutcome(error: PlatformError | undefined): Buffer {
   const outcome = Buffer.concat([Buffer.alloc(OUTCOME_BYTES_MIN), Buffer.from(error?.message.slice(0, DETAILS_CHARACTERS_MAX) ?? '')])
   outcome.writeUInt16BE(error?.code.number ?? 0)
   return outcome
 }
 
-/** Of at least OUTCOME_BYTES_MIN. A code that this program does not know is a bug to it. */
+/** Requires at least OUTCOME_BYTES_MIN bytes. An unknown code becomes `internal`. */
 export function decodeOutcome(outcome: Buffer): PlatformError | undefined {
   const number = outcome.readUInt16BE()
   if (number === 0) return undefined
   return new PlatformError(CODE_OF_NUMBER.get(String(number)) ?? ERROR_CODES.internal, outcome.toString('utf8', OUTCOME_BYTES_MIN))
 }
 
-/** The failure that a server has named; undefined when the status comes from gRPC or the network, not from a service. */
+/** The error sent by the service; undefined if the status comes from gRPC or the network. */
 export function failureOf({ metadata, details }: StatusObject): PlatformError | undefined {
   const code = CODE_OF_NUMBER.get(String(metadata.get(CODE_KEY)[0] ?? ''))
   if (code === undefined) return undefined
@@ -102,7 +100,7 @@ export function failureOf({ metadata, details }: StatusObject): PlatformError | 
   )
 }
 
-/** The other node has answered, though with a failure; undefined when it has not. */
+/** Like `failureOf`, but also maps an unimplemented method to `notReady`. */
 export function refusalOf(to: NodeId, call: string, status: StatusObject): PlatformError | undefined {
   if (status.code !== GRPC.UNIMPLEMENTED) return failureOf(status)
   return failureOf(status) ?? new PlatformError(ERROR_CODES.notReady, `node ${to} does not serve ${call}`, { detail: { node: to, call } })
@@ -111,10 +109,10 @@ export function refusalOf(to: NodeId, call: string, status: StatusObject): Platf
 export const brokenStream = (node: NodeId, call: string, reason: string): PlatformError =>
   new PlatformError(ERROR_CODES.unreachable, `the stream ${call} of node ${node} broke: ${reason}`, { detail: { node, call } })
 
-/** The connection is not, or no longer, that of a peer which was taken in: nothing was done. */
+/** The connection has no valid session, so the call had no effect. */
 export const isUnauthenticated = ({ code }: StatusObject): boolean => code === GRPC.UNAUTHENTICATED
 
 export const unauthenticated = (): { readonly code: GRPC; readonly details: string } => ({
   code: GRPC.UNAUTHENTICATED,
-  details: 'this connection has not been taken in',
+  details: 'this connection is not authenticated',
 })

@@ -1,40 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
-// What carries the messages of a stream that lasts, both ways and in order: a socket of its own, or a call of gRPC where a node cannot be reached that way (D-148).
+// A wire is the ordered, bidirectional message transport under a long-lived stream: a dedicated socket, or a gRPC call as the fallback
+// (D-148).
 import type { Gathered } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 
 export interface WireListener {
-  /** To a caller: the other node has said that it wants messages. */
+  /** Client only: the server has accepted the stream. */
   onAccepted?(): void
   /** The bytes belong to the listener. */
   onMessage(message: Buffer): void
-  /** The other side has ended, and all its messages were told. This side still has to end. */
+  /** The peer has ended its direction and all its messages were delivered. This side must still call `end`. */
   onEnd(): void
-  /** Nothing goes either way any more: the other node has named this failure, or the connection broke, which is `unreachable`. */
+  /** Both directions are closed, with the peer's error or with `unreachable` if the connection broke. */
   onBreak(error: PlatformError): void
 }
 
 export interface Wire {
-  /** To be called once, in the job that got the wire. The listener is told nothing within a call of the wire, and at most one of `onEnd` and `onBreak`. */
+  /** Call once, before yielding to the event loop. Callbacks are never synchronous, and at most one of `onEnd` and `onBreak` fires. */
   listen(listener: WireListener): void
-  /** True when the message has left and the reader has room for more. Else `written` is called once that is so; never, if the wire breaks before. */
+  /** Returns true if the message was sent and more may follow. Otherwise calls `written` when that is so, unless the wire breaks first. */
   write(message: Gathered, written: () => void): boolean
-  /** No message is told until `resume`. A break is. */
+  /** Suspends `onMessage` until `resume`. `onBreak` may still fire. */
   pause(): void
   resume(): void
-  /** Ends this direction, after what was written. */
+  /** Ends this direction after pending writes. */
   end(): void
 }
 
 export interface CallerWire extends Wire {
   /** The other node has missed a keepalive. Absent where gRPC handles keepalives. */
   readonly isSilent?: boolean
-  /** Breaks it off. The listener is told nothing more. */
+  /** Aborts the stream without further callbacks. */
   cancel(): void
 }
 
 export interface ServedWire extends Wire {
   accept(): void
-  /** Breaks it off, and tells the caller why. The listener is told nothing more. */
+  /** Aborts the stream and sends the error to the client, without further callbacks. */
   fail(error: PlatformError): void
 }

@@ -106,7 +106,7 @@ describe('transport of consensus', () => {
     older.send(1, 'late')
     await older.until(() => older.unreachable.length > unreachableBefore)
     assert.ok(!one.words().includes('late'))
-    await older.until(() => older.reasons().some((reason) => /started again/.test(reason)))
+    await older.until(() => older.reasons().some((reason) => /has restarted/.test(reason)))
   })
 
   it('a frame that the host cannot read closes its stream, which is opened again', async (context) => {
@@ -119,7 +119,7 @@ describe('transport of consensus', () => {
     const unreachableBefore = one.unreachable.length
     one.send(2, 'nonsense')
     await one.until(() => one.unreachable.length > unreachableBefore)
-    assert.ok(two.lines.some(({ message, fields }) => message === 'closed a stream of another node' && fields['node'] === 1))
+    assert.ok(two.lines.some(({ message, fields }) => message === 'closed a stream from another node' && fields['node'] === 1))
     one.send(2, 'sense again')
     await two.until(() => two.words().includes('sense again'))
   })
@@ -226,7 +226,7 @@ describe('snapshots', () => {
     }
     const sent = one.transport.sendSnapshot(2, Buffer.alloc(1), breaking())
     await assert.rejects(sent, (error) => isPlatformError(error, ERROR_CODES.diskFailed))
-    await two.until(() => two.lines.some(({ message }) => message === 'did not take a snapshot'))
+    await two.until(() => two.lines.some(({ message }) => message === 'failed to receive a snapshot'))
     assert.ok(isPlatformError(failures[0], ERROR_CODES.unreachable))
   })
 

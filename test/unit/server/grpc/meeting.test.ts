@@ -34,7 +34,7 @@ async function refusedPair(
 describe('meeting of nodes', () => {
   it('M4 a node of another cluster is refused, and both logs say what to correct', async (context) => {
     const [one, two] = await refusedPair(context, { clusterName: 'east' }, { clusterName: 'west' })
-    assert.match(one.reasons()[0] ?? '', /node 1 .* is of cluster "east", node 2 of "west": correct cluster_name/)
+    assert.match(one.reasons()[0] ?? '', /node 1 .* belongs to cluster "east", node 2 to "west": correct cluster_name/)
     assert.match(two.reasons()[0] ?? '', /cluster_name/)
   })
 
