@@ -81,8 +81,7 @@ export class GrpcPool {
   /** Opens a dedicated connection, which the caller must close. Rejects with `unreachable` or `refusedByPeer`. */
   async connect(to: NodeId): Promise<GrpcLink> {
     const address = this.#addresses.get(to)
-    if (address === undefined)
-      throw new PlatformError(ERROR_CODES.unreachable, `node ${to} is not a known member of the cluster`)
+    if (address === undefined) throw new PlatformError(ERROR_CODES.unreachable, `node ${to} is not a known member of the cluster`)
     try {
       const link = await GrpcLink.open(this.#ports, this.#registry, to, address, this.#options)
       this.#metrics?.connected.add(1)

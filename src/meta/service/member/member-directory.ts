@@ -140,7 +140,9 @@ export class MemberDirectory implements Component {
     const peers = new Map([...addresses].filter(([node]) => node !== this.#self).sort(([a], [b]) => a - b))
     if (isSame(peers, this.#peers)) return
     this.#peers = peers
-    this.#ports.logger.log('info', 'peer addresses updated', { addresses: [...peers].map(([node, address]) => `${node}=${address}`).join(',') })
+    this.#ports.logger.log('info', 'peer addresses updated', {
+      addresses: [...peers].map(([node, address]) => `${node}=${address}`).join(','),
+    })
     this.#options.transport.setPeers(peers)
   }
 

@@ -51,7 +51,9 @@ export class RetainedLookups {
 
   async #answerAll(): Promise<void> {
     while (this.#waiting.size > 0) {
-      const lookups = Array.from({ length: Math.min(this.#waiting.size, TOPICS_MAX) }, () => must(this.#waiting.shift(), 'the queue is not empty'))
+      const lookups = Array.from({ length: Math.min(this.#waiting.size, TOPICS_MAX) }, () =>
+        must(this.#waiting.shift(), 'the queue is not empty'),
+      )
       try {
         await this.#answer(lookups)
       } catch (error) {

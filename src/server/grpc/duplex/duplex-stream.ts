@@ -69,7 +69,10 @@ export class DuplexStream implements RpcDuplex {
     if (this.#isOver) return false
     const bytes = byteCountOf(frame)
     if (bytes > this.#frameBytesMax)
-      throw new PlatformError(ERROR_CODES.tooLarge, `a frame of ${bytes} bytes exceeds the limit of ${this.#frameBytesMax} bytes between nodes`)
+      throw new PlatformError(
+        ERROR_CODES.tooLarge,
+        `a frame of ${bytes} bytes exceeds the limit of ${this.#frameBytesMax} bytes between nodes`,
+      )
     this.#packer.add(frame)
     this.#flushLater()
     this.#isFull ||= this.#packer.bytes >= WAITING_BYTES_MAX

@@ -108,7 +108,10 @@ export class PeerRegistry {
     if (peer.node === nodeId && !peer.isOperator && !isOperator)
       return refusal('node', `${who} has the same node_id as its peer: give each node its own`)
     if (peer.peer !== nodeId)
-      return refusal('node', `${who} expected node ${peer.peer} but reached node ${nodeId}: correct the addresses in meta_addrs, or node_id`)
+      return refusal(
+        'node',
+        `${who} expected node ${peer.peer} but reached node ${nodeId}: correct the addresses in meta_addrs, or node_id`,
+      )
     const different = disagreement(this.self.numbers ?? NO_NUMBERS, peer.numbers)
     if (different !== undefined)
       return refusal(

@@ -55,7 +55,10 @@ export class ElementReader {
       if (this.#headerBytes < HEADER_BYTES) break
       const length = this.#header & LENGTH
       if (length > this.#bytesMax)
-        return new PlatformError(ERROR_CODES.tooLarge, `a message of ${length} bytes exceeds the limit of ${this.#bytesMax} bytes between nodes`)
+        return new PlatformError(
+          ERROR_CODES.tooLarge,
+          `a message of ${length} bytes exceeds the limit of ${this.#bytesMax} bytes between nodes`,
+        )
       const end = Math.min(chunk.length, at + length - this.#filled)
       this.#bytes ??= Buffer.allocUnsafeSlow(length)
       this.#filled += chunk.copy(this.#bytes, this.#filled, at, end)
