@@ -43,7 +43,7 @@ describe('meeting of nodes', () => {
     const two = await BenchNode.start(context, { nodeId: 2 })
     one.knows({ nodeId: 3, address: two.address })
     await one.until(() => one.lines.length + one.crashes.length > 0)
-    assert.match(one.reasons()[0] ?? '', /takes node 2 for node 3: correct the addresses in meta_addrs/)
+    assert.match(one.reasons()[0] ?? '', /expected node 3 but reached node 2: correct the addresses in meta_addrs/)
   })
 
   it('two nodes of one id refuse each other', async (context) => {
