@@ -4,7 +4,18 @@
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { editDistance, nearest } from '#base/config/text/nearest'
-import { type ArchiveRestoreOrder, archiveRestoreOrder, type CtlParsing, nounOf, parseCtl } from '#cli'
+import {
+  type ArchiveRestoreOrder,
+  archiveRestoreOrder,
+  type CtlParsing,
+  longNames,
+  nounOf,
+  type Option,
+  option,
+  ParsedArgs,
+  parseCtl,
+  tokenize,
+} from '#cli'
 
 export interface ConfigOptions {
   /** Path of the configuration file; undefined for none. */
@@ -68,52 +79,38 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
 Exit codes: 0 clean stop, 1 failure, 2 wrong usage or configuration.
 `
 
+const OPTIONS: readonly Option[] = [
+  { ...option('config', '-c --config FILE'), isStrict: true },
+  { ...option('set', '--set section.key=value'), type: 'list' },
+  option('createSecret', '--create-secret'),
+  option('check', '--check'),
+  option('printConfig', '--print-config'),
+  { ...option('hashPassword', '--hash-password'), arity: (following) => following.length },
+  option('version', '-V --version'),
+  option('help', '-h --help'),
+]
+
 export function parseArguments(words: readonly string[]): Command {
   if (words[0] === 'ctl') return ctl(words.slice(1))
   if (words[0] === 'pub' || words[0] === 'sub' || words[0] === 'bench') return { kind: 'message', verb: words[0], words: words.slice(1) }
   if (words[0] === 'restore') return restore(words.slice(1))
   if (words[0] === 'recover') return recover(words.slice(1))
   if (words[0] === WORKER_OPTION) return { kind: 'worker' }
-  let kind: 'run' | 'check' | 'print-config' = 'run'
-  let file: string | undefined
-  const settings: string[] = []
-  const start: { createSecret?: true } = {}
-  for (let at = 0; at < words.length; at++) {
-    const { option, attached } = split(words[at] ?? '')
-    switch (option) {
-      case '--help':
-        return { kind: 'help' }
-      case '--version':
-        return { kind: 'version' }
-      case '--hash-password':
-        return hashPassword(attached === undefined ? words.slice(at + 1) : [attached, ...words.slice(at + 1)])
-      case '--create-secret':
-        if (attached !== undefined) return misused(`${option} takes no value: cluster.secret_file names the file`)
-        start.createSecret = true
-        break
-      case '--check':
-      case '--print-config':
-        if (attached !== undefined) return misused(`${option} takes no value`)
-        if (kind !== 'run' && `--${kind}` !== option) return misused('--check and --print-config exclude each other')
-        kind = option === '--check' ? 'check' : 'print-config'
-        break
-      case '--config':
-      case '--set': {
-        const value = attached ?? words[++at]
-        if (value === undefined || value === '') return misused(`${option} needs a value`)
-        if (option === '--set' && !value.includes('='))
-          return misused('--set takes section.key=value as one word, in quotes if it has blanks')
-        if (option === '--set') settings.push(value)
-        else if (file === undefined) file = value
-        else return misused('--config is given twice')
-        break
-      }
-      default:
-        if (file !== undefined || !looksLikeFile(option)) return misused(`${option} is not an option${hintFor(option)}`)
-        file = option
-    }
-  }
-  return { kind, file, settings, ...start }
+  const args = new ParsedArgs(tokenize(words, OPTIONS), hintFor)
+  const settings = args.texts('set')
+  if (args.has('help')) return { kind: 'help' }
+  if (args.has('version')) return { kind: 'version' }
+  // Checked first: the stray argument in `--set key value` may be a secret, which no error message may echo.
+  if (settings.some((setting) => !setting.includes('=')))
+    return misused('--set takes section.key=value as one argument; quote it if it contains spaces')
+  const stray = args.positionals.find((word, index) => index > 0 || args.has('config') || !looksLikeFile(word))
+  if (stray !== undefined)
+    return misused(looksLikeFile(stray) ? `${stray}: only one configuration file is allowed` : `${stray} is not an option${hintFor(stray)}`)
+  if (args.error !== undefined) return misused(args.error)
+  if (args.has('hashPassword')) return hashPassword(args.texts('hashPassword'))
+  if (args.has('check') && args.has('printConfig')) return misused('--check and --print-config are mutually exclusive')
+  const kind = args.has('check') ? 'check' : args.has('printConfig') ? 'print-config' : 'run'
+  return { kind, file: args.text('config') ?? args.positionals[0], settings, ...(args.has('createSecret') && { createSecret: true }) }
 }
 
 function ctl(words: readonly string[]): Command {
@@ -148,23 +145,13 @@ function hashPassword([word = 'scrypt', ...more]: readonly string[]): Command {
 /** 'config.toml' or '/etc/robustmq', and no command of another program, such as 'start'. */
 const looksLikeFile = (word: string): boolean => /^[^-\u2010-\u2015].*[./\\]|^[./]/u.test(word)
 
-const OPTIONS = ['--config', '--set', '--create-secret', '--check', '--print-config', '--hash-password', '--version', '--help'] as const
-const SHORT: Readonly<Record<string, string>> = { '-c': '--config', '-h': '--help', '-V': '--version' }
-
 function hintFor(word: string): string {
   const name = word.replace(/^[-\u2010-\u2015]+/u, '').toLowerCase()
-  const option = OPTIONS.find((known) => editDistance(known.slice(2), name) <= name.length / 4)
-  if (option !== undefined) return `: did you mean ${option}?${/^[\u2010-\u2015]/u.test(word) ? ' Its dashes are typographic ones' : ''}`
+  const closest = longNames(OPTIONS).find((known) => editDistance(known.slice(2), name) <= name.length / 4)
+  if (closest !== undefined) return `: did you mean ${closest}?${/^[\u2010-\u2015]/u.test(word) ? ' Its dashes are typographic ones' : ''}`
   const paths = [...keysOf(SCHEMA), ...tablesOf(SCHEMA)].map(({ path }) => path)
   const path = word.startsWith('--') ? nearest(name.replaceAll('-', '_'), paths) : undefined
   return path === undefined ? '' : `: did you mean --set ${path}=VALUE?`
-}
-
-/** '--config=FILE' is '--config FILE'. */
-function split(word: string): { readonly option: string; readonly attached: string | undefined } {
-  const equals = /^-[^=]*=/.exec(word)?.[0].length ?? 0
-  const option = equals === 0 ? word : word.slice(0, equals - 1)
-  return { option: SHORT[option] ?? option, attached: equals === 0 ? undefined : word.slice(equals) }
 }
 
 const misused = (problem: string): Command => ({ kind: 'misused', problem })

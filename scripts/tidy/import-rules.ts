@@ -1,7 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Imports against the architecture: ranks, the way a layer is addressed, order inside a layer, alternatives, packages.
 import { isBuiltin } from 'node:module'
-import { EFFECTS_ALLOWED, FOLDERS_OF_ALTERNATIVES, LAYERS, LAYERS_ADDRESSED_BY_FILE, PACKAGES, PARTS, type Part } from './architecture.ts'
+import {
+  EFFECTS_ALLOWED,
+  FOLDERS_OF_ALTERNATIVES,
+  LAYERS,
+  LAYERS_ADDRESSED_BY_FILE,
+  PACKAGES,
+  PARTS,
+  type Part,
+} from './architecture.ts'
 import { type Import, isProduct, type Module, type Problem, packageOf, resolveImport, type SourceTree } from './source-tree.ts'
 
 export function checkImports(tree: SourceTree): readonly Problem[] {
@@ -80,9 +88,13 @@ function childFolder(folder: string, file: string): string | undefined {
   return rest.length > 1 ? rest[0] : undefined
 }
 
+/** Built-in modules that the listed files use for pure functions only, and therefore without a port. */
+const PURE_BUILTINS: Readonly<Record<string, readonly string[]>> = { 'node:util': ['src/cli/options.ts'] }
+
 function packageObjection(from: string, specifier: string): string | undefined {
   if (specifier.startsWith('#')) return `${specifier} names no layer`
   if (isBuiltin(specifier)) {
+    if (isAt(from, PURE_BUILTINS[specifier] ?? [])) return undefined
     return isAt(from, EFFECTS_ALLOWED) ? undefined : `${specifier} is the outside world, which is reached through the ports of #base/port`
   }
   const name = packageOf(specifier)

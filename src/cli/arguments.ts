@@ -5,6 +5,7 @@ import { isNodeAddress } from '#base/address'
 import { isAssignedEngine } from '#base/broker-node'
 import { parseDuration } from '#base/config/text/duration'
 import type { NodeId } from '#base/port/peer-transport'
+import { type Option, option, ParsedArgs, suggestOption, tokenize } from './options.ts'
 
 /** What is to be done in the cluster. */
 export type ClusterOrder =
@@ -64,48 +65,48 @@ const REJOIN_TIMEOUT_MS = 600_000
 const NODE_ID = /^[1-9]\d{0,6}$/
 const NODE_ID_MAX = 65_535
 
-/** `words` are those after `ctl`. */
+const FLAGS = ['json', 'lose-messages', 'undo']
+
+export const CLUSTER_OPTIONS: readonly Option[] = [
+  ...[
+    option('config', '-c --config FILE'),
+    option('node', '--node ID[=HOST:PORT]'),
+    option('timeout', '--timeout DURATION'),
+    option('group', '--group ID'),
+    option('valid', '--valid DURATION'),
+    // These flags may also be written `--json=true`.
+    ...FLAGS.map((flag) => ({ ...option(flag, `--${flag}`), arity: () => 0 })),
+  ].map((each) => ({ ...each, isStrict: true })),
+  { ...option('set', '--set section.key=value'), type: 'list' },
+  option('help', '-h --help'),
+]
+
+/** Parses the arguments after `ctl`. */
 export function parseCtl(words: readonly string[]): CtlParsing {
-  const names: string[] = []
-  const settings: string[] = []
-  const given = new Map<string, string>()
-  for (let at = 0; at < words.length; at++) {
-    const word = words[at] ?? ''
-    if (!word.startsWith('-')) {
-      names.push(word)
-      continue
-    }
-    const [written, attached] = split(word)
-    const option = written === '-c' ? '--config' : written
-    if (option === '--help' || option === '-h') return { kind: 'ctl-help' }
-    if (!FLAGS.includes(option) && !WITH_VALUE.includes(option)) return misused(`${option} is not an option of ctl`)
-    const value = FLAGS.includes(option) ? 'true' : (attached ?? words[++at])
-    if (value === undefined || value === '') return misused(`${option} needs a value`)
-    if (option === '--set') settings.push(value)
-    else if (given.has(option)) return misused(`${option} is given twice`)
-    else given.set(option, value)
-  }
-  const order = orderOf(names, given.get('--group'), given.has('--lose-messages'), given.has('--undo'), given.get('--valid'))
+  const args = new ParsedArgs(tokenize(words, CLUSTER_OPTIONS), (name) => suggestOption(name, CLUSTER_OPTIONS))
+  if (args.has('help')) return { kind: 'ctl-help' }
+  if (args.error !== undefined) return misused(args.error)
+  const negated = FLAGS.find((flag) => args.texts(flag).some((value) => !/^(true|yes|on|1)$/i.test(value)))
+  if (negated !== undefined) return misused(`--${negated} takes no value`)
+  const order = orderOf(args)
   if (typeof order === 'string') return misused(order)
-  const via = viaOf(given.get('--node'))
+  const via = viaOf(args.text('node'))
   if (via === 'invalid') return misused('--node takes the id of a node, or ID=HOST:PORT')
   const defaultMs = order.action === 'rejoin' ? REJOIN_TIMEOUT_MS : TIMEOUT_MS
-  const timeoutMs = given.has('--timeout') ? parseDuration(given.get('--timeout') ?? '') : defaultMs
+  const timeoutMs = args.has('timeout') ? parseDuration(args.text('timeout') ?? '') : defaultMs
   if (timeoutMs === undefined) return misused('--timeout takes a duration with its unit, such as 90s')
-  return { kind: 'ctl', order, options: { file: given.get('--config'), settings, via, timeoutMs, isJson: given.has('--json') } }
+  return {
+    kind: 'ctl',
+    order,
+    options: { file: args.text('config'), settings: args.texts('set'), via, timeoutMs, isJson: args.has('json') },
+  }
 }
 
-const FLAGS: readonly string[] = ['--json', '--lose-messages', '--undo']
-const WITH_VALUE: readonly string[] = ['--config', '--set', '--node', '--timeout', '--group', '--valid']
-
-/** The order, or what is wrong with it. */
-function orderOf(
-  [noun, action, ...operands]: readonly string[],
-  group: string | undefined,
-  losesMessages: boolean,
-  isUndone: boolean,
-  valid: string | undefined,
-): ClusterOrder | string {
+/** Returns the operation, or a usage error. */
+function orderOf(args: ParsedArgs): ClusterOrder | string {
+  const [noun, action, ...operands] = args.positionals
+  const [group, valid] = [args.text('group'), args.text('valid')]
+  const [losesMessages, isUndone] = [args.has('lose-messages'), args.has('undo')]
   if (noun === undefined) return 'ctl needs a command'
   if (noun !== 'cluster')
     return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|rejoin|drain|wait|transfer)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
@@ -163,15 +164,9 @@ function nodeOf(word: string | undefined): NodeId | undefined {
 
 function viaOf(word: string | undefined): CtlOptions['via'] | 'invalid' {
   if (word === undefined) return undefined
-  const [id, address] = split(word)
+  const [id, address] = word.split(/=(.*)/s)
   const node = nodeOf(id)
   return node === undefined || (address !== undefined && !isNodeAddress(address)) ? 'invalid' : { node, address }
-}
-
-/** At the first '='. */
-function split(word: string): readonly [string, string | undefined] {
-  const at = word.indexOf('=')
-  return at === -1 ? [word, undefined] : [word.slice(0, at), word.slice(at + 1)]
 }
 
 const misused = (problem: string): CtlParsing => ({ kind: 'ctl-misused', problem })

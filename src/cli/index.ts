@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operator's commands, as roles see them.
 export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
-export { nounOf } from './admin/command-line.ts'
+export { type ArchiveRestoreOrder, archiveRestoreOrder, nounOf } from './admin/command-line.ts'
 export { commandLineOf } from './admin/help.ts'
-export { type ArchiveRestoreOrder, archiveRestoreOrder } from './admin/noun/archive-restore-order.ts'
 export type { ConfiguredNode, Shell } from './admin/shell.ts'
 export { CTL_USAGE, type CtlCommand, type CtlParsing, parseCtl } from './arguments.ts'
 export { runBenchCommand } from './bench/bench-command.ts'
@@ -21,4 +20,5 @@ export type {
   Subscription,
 } from './message/mqtt-client.ts'
 export { isScram, ScramClient } from './message/scram-client.ts'
+export { longNames, type Option, option, ParsedArgs, tokenize } from './options.ts'
 export { recordText } from './text/value-text.ts'

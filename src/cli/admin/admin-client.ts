@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls of the admin API, and its failures in words that say what to do.
 
+import { longNames } from "../options.ts"
 import type { HttpOutcome } from '#base/port/http'
 import { valueOrUndefined } from '#base/value/json'
 import { printable } from '../text/terminal-text.ts'
@@ -101,11 +102,11 @@ function explain(target: Target, command: Command, status: number, { code = '', 
 
 /** 'body.qos' is --qos. The field may lie inside of what an option gives. */
 function nameOf(command: Command, field: string): string {
-  const holds = ({ to }: { readonly to: string }): boolean => to !== '' && (field === to || field.startsWith(`${to}.`))
+  const holds = ({ key }: { readonly key: string }): boolean => field === key || field.startsWith(`${key}.`)
   const operand = command.operands.find(holds)
   const option = optionsOf(command).find(holds)
-  const inner = field.slice((operand ?? option)?.to.length).replace(/^\./, '')
-  const name = operand?.name ?? (option === undefined ? field.replace(/^\w+\./, '') : `--${option.name}`)
+  const inner = field.slice((operand ?? option)?.key.length).replace(/^\./, '')
+  const name = operand?.name ?? (option === undefined ? field.replace(/^\w+\./, '') : longNames([option]).join())
   return printable(inner === '' || inner === field ? name : `${name}, ${inner}`)
 }
 

@@ -69,7 +69,7 @@ async function carryOut(order: Order, shell: Shell): Promise<ExitCode> {
   }
   const values = await withSecrets(order, shell)
   if (values === undefined) return noPassword(shell)
-  for (const { form, to } of command.operands) if (form === 'file') values.set(to, await shell.readText(String(values.get(to))))
+  for (const { type, key } of command.operands) if (type === 'file') values.set(key, await shell.readText(String(values.get(key))))
   const found = await findTarget(shell, common)
   if (found.kind === 'failed') return fail(shell, found)
   if (common.watchSeconds === undefined) return once(shell, found.target, command, values, common)

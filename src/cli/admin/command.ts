@@ -2,48 +2,13 @@
 // What one command of `robustmq ctl` is: the route of the admin API that it calls, what it takes, and what it shows. Parsing, help, completion and output
 // all go by these values.
 
-/** How a word of the command line becomes a value of the request. An array holds the words that are accepted. */
-export type Form =
-  | 'text'
-  | 'number'
-  /** Name of a file, whose text is the value. */
-  | 'file'
-  /** Takes no value. */
-  | 'flag'
-  /** Takes no value and gives false, where the API means yes by default. */
-  | 'no'
-  /** NAME=VALUE, any number of times: pairs in order. */
-  | 'pairs'
-  /** KEY=VALUE, any number of times: the keys of a table. */
-  | 'table'
-  /** Any number of times: keys of a table that are to have no value. */
-  | 'absent'
-  /** Any number of times. */
-  | 'list'
-  | 'numbers'
-  /** Takes no value: the password is asked for. */
-  | 'secret'
-  | readonly string[]
-
-interface Field {
-  /** Place of the value in the request: 'path.clientId', 'query.limit', 'body.properties.contentType'. */
-  readonly to: string
-  readonly text: string
-  readonly form: Form
-}
+import { option as defineOption, type Option, type Parameter, type ValueType } from '../options.ts'
 
 /** A word without an option, known by its place. */
-export interface Operand extends Field {
+export interface Operand extends Parameter {
   readonly name: string
   /** Only the last ones may be left out. */
   readonly isOptional: boolean
-}
-
-export interface Option extends Field {
-  /** Without dashes. */
-  readonly name: string
-  /** What its value is called in the help; '' when it takes none. */
-  readonly value: string
 }
 
 /** A password that the command always needs. It is asked for, or read from standard input, and stands in no command line. */
@@ -93,18 +58,20 @@ export function command(words: string, call: string, text: string, parts: Parts 
   return { words, call, text, operands: [], options: [], secrets: [], columns: [], done: '', isEndless: false, ...parts, shows }
 }
 
-export const operand = (name: string, to: string, text: string, form: Form = 'text'): Operand => ({
+export const operand = (name: string, key: string, help: string, type: ValueType = 'text'): Operand => ({
   name,
-  to,
-  text,
-  form,
+  key,
+  help,
+  type,
   isOptional: false,
 })
 
-/** `written`: 'username NAME', or 'retain' alone for what takes no value. */
-export function option(written: string, to: string, text: string, form?: Form): Option {
-  const [name = '', value = ''] = written.split(' ')
-  return { name, value, to, text, form: form ?? (value === '' ? 'flag' : 'text') }
+const SHORT_NAMES: Readonly<Record<string, string>> = { config: '-c ', output: '-o ', help: '-h ', limit: '-n ' }
+
+/** `usage` is 'username NAME', or just 'retain' for a flag. `key` is the request field: 'query.limit', 'body.properties.contentType'. */
+export function option(usage: string, key: string, help: string, type?: ValueType): Option {
+  const [name = ''] = usage.split(' ')
+  return defineOption(key, `${SHORT_NAMES[name] ?? ''}--${usage}`, help, type)
 }
 
 /** `written`: 'CLIENT clientId', 'OUT inFlight.out number'. */

@@ -1,40 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 // Completion for shells, made of the table of commands: scripts that ask no node and need nothing installed.
+
+import { CLUSTER_OPTIONS } from '../arguments.ts'
 import { optionsOf as messageOptions } from '../message/message-options.ts'
-import type { Command, Option } from './command.ts'
+import { longNames } from '../options.ts'
 import { optionsOf } from './command-line.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 
-const CLUSTER = ['status', 'add', 'promote', 'remove', 'drain', 'wait', 'transfer']
+const CLUSTER = ['status', 'token', 'add', 'promote', 'remove', 'rejoin', 'drain', 'wait', 'transfer']
 
 /** What can follow some words: 'ctl clients' -> list show disconnect. */
 function followers(): ReadonlyMap<string, readonly string[]> {
   const after = new Map<string, readonly string[]>([
     ['', ['ctl', 'pub', 'sub', '--config', '--set', '--check', '--print-config', '--hash-password', '--version', '--help']],
     ['ctl', [...NOUNS, 'cluster']],
-    ['ctl cluster', [...CLUSTER, '--config', '--set', '--node', '--timeout', '--json', '--lose-messages', '--help']],
+    ['ctl cluster', [...CLUSTER, ...longNames(CLUSTER_OPTIONS)]],
   ])
-  for (const verb of ['pub', 'sub'] as const)
-    after.set(
-      verb,
-      messageOptions(verb).flatMap(({ names }) => names.filter((name) => name.startsWith('--'))),
-    )
+  for (const verb of ['pub', 'sub'] as const) after.set(verb, longNames(messageOptions(verb)))
   for (const noun of NOUNS) {
     const commands = commandsOf(noun)
     if (commands[0]?.words !== noun) after.set(`ctl ${noun}`, [...commands.map(({ words }) => words.slice(noun.length + 1)), '--help'])
   }
-  for (const command of COMMANDS) after.set(`ctl ${command.words}`, [...choices(command.operands[0]?.form), ...optionNames(command)])
+  for (const command of COMMANDS)
+    after.set(`ctl ${command.words}`, [...choices(command.operands[0]?.type), ...longNames(optionsOf(command))])
   return after
 }
-
-const optionNames = (command: Command): readonly string[] => optionsOf(command).map(({ name }) => `--${name}`)
 
 const choices = (form: unknown): readonly string[] => (Array.isArray(form) ? form : [])
 
 /** Options with a fixed set of values. */
 function optionChoices(): ReadonlyMap<string, readonly string[]> {
   const found = new Map<string, readonly string[]>()
-  for (const { name, form } of COMMANDS.flatMap<Option>(optionsOf)) if (typeof form !== 'string') found.set(`--${name}`, form)
+  for (const { names, type } of COMMANDS.flatMap(optionsOf)) if (Array.isArray(type)) for (const name of names) found.set(name, type)
   return found
 }
 

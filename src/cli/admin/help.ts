@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What `--help` says about all commands, those of a noun, and one.
+import { helpTable, optionRows } from '../options.ts'
 import type { Command } from './command.ts'
 import { findCommand, optionsOf } from './command-line.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
@@ -21,7 +22,7 @@ function overview(): string {
   })
   return `Usage: robustmq ctl NOUN [VERB] [OPTION]...
 
-${list([...rows, ['cluster', 'status, token, add, promote, remove, drain, wait, transfer: members of the cluster; ctl cluster --help']])}
+${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, drain, wait, transfer: members of the cluster; ctl cluster --help']])}
 robustmq ctl NOUN --help explains the commands of a noun. A noun alone lists or shows what it names.
 
 Who asks: robustmq ctl login keeps a login; ROBUSTMQ_TOKEN holds a token, or an API key as name:secret; ROBUSTMQ_URL is the address. On the machine of a node
@@ -34,13 +35,13 @@ function nounHelp(noun: string): string {
     usageOf(command),
     command.text,
   ])
-  return `Usage: robustmq ctl ${noun} VERB [OPTION]...\n\n${list(rows)}\nrobustmq ctl ${noun} VERB --help shows the options.\n`
+  return `Usage: robustmq ctl ${noun} VERB [OPTION]...\n\n${helpTable(rows)}\nrobustmq ctl ${noun} VERB --help shows the options.\n`
 }
 
 function commandHelp(command: Command): string {
-  const operands = command.operands.map(({ name, text }): readonly [string, string] => [name, text])
-  const options = optionsOf(command).map(({ name, value, text }): readonly [string, string] => [`--${name}${value && ` ${value}`}`, text])
-  return `Usage: robustmq ctl ${usageOf(command)} [OPTION]...\n\n${command.text}.\n\n${list([...operands, ...options])}\n${FOOT}`
+  const operands = command.operands.map(({ name, help }) => [name, help] as const)
+  const options = optionRows(optionsOf(command))
+  return `Usage: robustmq ctl ${usageOf(command)} [OPTION]...\n\n${command.text}.\n\n${helpTable([...operands, ...options])}\n${FOOT}`
 }
 
 /** What a person types for a call such as 'GET /clients/{clientId}'; undefined when no command makes it. */
@@ -51,8 +52,3 @@ export function commandLineOf(call: string): string | undefined {
 
 const usageOf = ({ words, operands }: Command): string =>
   [words, ...operands.map(({ name, isOptional }) => (isOptional ? `[${name}]` : name))].join(' ')
-
-function list(rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([name]) => name.length))
-  return rows.map(([name, text]) => `  ${name.padEnd(width)}  ${text}\n`).join('')
-}

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Carries out `robustmq bench`, from its words to the exit code: 0 done, 1 something failed, 2 wrong usage.
-import { isPlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+
 import { addressOf, connectionOf } from '../message/connection.ts'
-import { type Given, parseLine } from '../message/message-line.ts'
-import { optionTable } from '../message/message-options.ts'
-import { wrong } from '../message/wrong-use.ts'
-import { printable } from '../text/terminal-text.ts'
+import { reportFailure } from '../message/message-command.ts'
+import { parseClientArgs, usageError } from '../message/message-options.ts'
+import { helpTable, optionRows, type ParsedArgs } from '../options.ts'
 import { BENCH_OPTIONS, type Load, loadOf, SCENARIOS } from './bench-options.ts'
 import { progressLine, resultJson, resultText } from './bench-report.ts'
 import { BenchRun } from './bench-run.ts'
@@ -21,7 +19,7 @@ Puts a load on any MQTT broker, of one process, and measures it. Use a broker th
   sub       subscribes, and counts what others publish
   latency   publishes at a rate to subscribers of its own, and measures the way to them
 
-${optionTable(BENCH_OPTIONS)}
+${helpTable(optionRows(BENCH_OPTIONS))}
 Progress is on standard error, the result on standard output.
 Exit codes: 0 done, 1 a client could not connect, was lost or was refused something, 2 wrong usage.
 `
@@ -30,29 +28,26 @@ const SECOND_MS = 1_000
 /** `words` are those after the command. */
 export async function runBenchCommand(words: readonly string[], shell: BenchShell): Promise<0 | 1 | 2> {
   const [word = '--help', ...rest] = words
-  const line = parseLine('bench', BENCH_OPTIONS, word === '--help' ? [word] : rest)
-  if (line.kind === 'help') {
-    await shell.out(HELP)
-    return 0
-  }
   try {
     const scenario = SCENARIOS.find((known) => known === word)
-    if (scenario === undefined) throw wrong(`'${word}' is no load: expected ${SCENARIOS.join(', ')}`)
-    if (line.kind === 'misused') throw wrong(line.problem)
-    return await measure(loadOf(scenario, line.given), line.given, shell)
+    const wantsHelp = [word, ...rest].includes('--help')
+    if (scenario === undefined && !wantsHelp) throw usageError(`'${word}' is not a scenario: expected ${SCENARIOS.join(', ')}`)
+    const given = scenario === undefined ? 'help' : parseClientArgs(rest, BENCH_OPTIONS)
+    if (scenario === undefined || given === 'help') {
+      await shell.out(HELP)
+      return 0
+    }
+    return await measure(loadOf(scenario, given), given, shell)
   } catch (error) {
-    if (!isPlatformError(error)) throw error
-    const isUsage = error.code === ERROR_CODES.configInvalid
-    shell.err(`robustmq: ${printable(error.message)}\n${isUsage ? 'robustmq bench --help explains it\n' : ''}`)
-    return isUsage ? 2 : 1
+    return reportFailure('bench', error, shell)
   }
 }
 
-async function measure(load: Load, given: Given, shell: BenchShell): Promise<0 | 1> {
+async function measure(load: Load, given: ParsedArgs, shell: BenchShell): Promise<0 | 1> {
   const address = addressOf(given)
   const { version, username, password, keepaliveSeconds, tls } = await connectionOf(given, address, shell, false)
   const [, scheme = '', host = '', port = ''] = /^(\w+):\/\/\[?([^/]*?)\]?:(\d+)/.exec(address.url) ?? []
-  if (scheme.startsWith('ws')) throw wrong('bench knows mqtt:// and mqtts://, no WebSocket')
+  if (scheme.startsWith('ws')) throw usageError('bench knows mqtt:// and mqtts://, no WebSocket')
   const place = { host, port: Number(port), tls: scheme === 'mqtts' ? tls : undefined }
   const run = new BenchRun(shell, load, place, { version, username, password, keepaliveSeconds })
   const stopProgress = showProgress(run, shell)

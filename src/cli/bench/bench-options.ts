@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Options of `robustmq bench`, and the load that they describe.
-import type { Given } from '../message/message-line.ts'
-import { CONNECTION, type MessageOption, option } from '../message/message-options.ts'
-import { wrong } from '../message/wrong-use.ts'
+import { CONNECTION, qosOf, usageError } from '../message/message-options.ts'
+import { type Option, option, type ParsedArgs } from '../options.ts'
 
 export const SCENARIOS = ['conn', 'pub', 'sub', 'latency'] as const
 export type Scenario = (typeof SCENARIOS)[number]
@@ -25,7 +24,7 @@ export interface Load {
 }
 
 const COUNT = { from: 1, to: 1_000_000 }
-const LOAD: readonly MessageOption[] = [
+const LOAD: readonly Option[] = [
   option('clients', '-c --clients COUNT', 'Connections (default 1000; pub, sub 10; latency 10 pairs)', COUNT),
   option('seconds', '-d --duration SECONDS', 'How long the load lasts (default 10)', { from: 1, to: 1_000_000 }),
   option('topic', '-t --topic TOPIC', '%i stands for the number of a client (default bench/%i; sub bench/#)', 'text'),
@@ -44,22 +43,22 @@ const LOAD: readonly MessageOption[] = [
 ]
 const TAKEN_OVER = ['host', 'port', 'url', 'username', 'password', 'version', 'keepalive', 'cafile', 'cert', 'key', 'insecure']
 
-export const BENCH_OPTIONS: readonly MessageOption[] = [...LOAD, ...CONNECTION.filter(({ key }) => TAKEN_OVER.includes(key))]
+export const BENCH_OPTIONS: readonly Option[] = [...LOAD, ...CONNECTION.filter(({ key }) => TAKEN_OVER.includes(key))]
 
 const CLIENTS: Readonly<Record<Scenario, number>> = { conn: 1000, pub: 10, sub: 10, latency: 10 }
 const RATES: Readonly<Record<Scenario, number>> = { conn: 0, pub: Number.POSITIVE_INFINITY, sub: 0, latency: 1000 }
 /** Of the time in a message. */
 const TIME_BYTES = 8
 
-export function loadOf(scenario: Scenario, given: Given): Load {
+export function loadOf(scenario: Scenario, given: ParsedArgs): Load {
   const size = given.number('size') ?? 256
   if (scenario === 'latency' && size < TIME_BYTES)
-    throw wrong(`--size: a message of latency has at least ${TIME_BYTES} bytes, for its time`)
+    throw usageError(`--size: a message of latency has at least ${TIME_BYTES} bytes, for its time`)
   return {
     scenario,
     clients: given.number('clients') ?? CLIENTS[scenario],
     topic: given.text('topic') ?? (scenario === 'sub' ? 'bench/#' : 'bench/%i'),
-    qos: given.has('qos') ? given.qos('qos') : 1,
+    qos: given.has('qos') ? qosOf(given, 'qos') : 1,
     size,
     rate: given.number('rate') ?? RATES[scenario],
     window: given.number('window') ?? 100,

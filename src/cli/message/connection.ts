@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Options of the command line that say whom to connect to.
-import type { Given } from './message-line.ts'
+
+import type { ParsedArgs } from '../options.ts'
+import { qosOf, usageError } from './message-options.ts'
 import { messagePropertiesOf } from './message-properties.ts'
 import type { Connection, MessageShell } from './mqtt-client.ts'
 import { isScram } from './scram-client.ts'
-import { wrong } from './wrong-use.ts'
 
 const KEEPALIVE_SECONDS = 60
 const EXPIRY_SECONDS_MAX = 0xffff_ffff
@@ -20,7 +21,7 @@ export interface Address {
 }
 
 /** Throws configInvalid for what is no address. */
-export function addressOf(given: Given): Address {
+export function addressOf(given: ParsedArgs): Address {
   const host = given.text('host') ?? 'localhost'
   const written = given.text('url') ?? (host.includes('://') ? host : undefined)
   const isTls = ['cafile', 'cert', 'insecure'].some((key) => given.has(key))
@@ -35,7 +36,7 @@ export function addressOf(given: Given): Address {
     }
   }
   const parts = /^(mqtts?|wss?):\/\/(?:([^:@/]*)(?::([^@/]*))?@)?(\[[^\]/]+\]|[^:/?#]+)(?::(\d{1,5}))?(\/.*)?$/s.exec(written)
-  if (parts === null) throw wrong(`'${written}' is no address: expected mqtt://HOST:PORT, mqtts://, ws:// or wss://`)
+  if (parts === null) throw usageError(`'${written}' is no address: expected mqtt://HOST:PORT, mqtts://, ws:// or wss://`)
   const [, scheme = '', username, password, name = '', ownPort, path = ''] = parts
   const isWebSocket = scheme.startsWith('ws')
   return {
@@ -56,7 +57,7 @@ function decoded(text: string): string {
     return decodeURIComponent(text)
   } catch (error) {
     if (!(error instanceof URIError)) throw error
-    throw wrong(`'${text}' has a '%' that begins no character: write it as %25`)
+    throw usageError(`'${text}' has a '%' that begins no character: write it as %25`)
   }
 }
 
@@ -72,7 +73,7 @@ const VERSIONS: ReadonlyMap<string, 3 | 4> = new Map([
 ])
 
 /** Asks for the password when there is a user name without one. */
-export async function connectionOf(given: Given, address: Address, shell: MessageShell, isKept: boolean): Promise<Connection> {
+export async function connectionOf(given: ParsedArgs, address: Address, shell: MessageShell, isKept: boolean): Promise<Connection> {
   const file = async (key: string): Promise<Buffer | undefined> => {
     const path = given.text(key)
     return path === undefined ? undefined : shell.readFile(path)
@@ -83,7 +84,7 @@ export async function connectionOf(given: Given, address: Address, shell: Messag
   const expiry = given.number('connect session-expiry-interval') ?? (isClean ? undefined : EXPIRY_SECONDS_MAX)
   const clientId = given.text('id')
   if (!clientId && (!isClean || (expiry ?? 0) > 0))
-    throw wrong('a session that is kept needs a client id, by which it is found again: -i ID')
+    throw usageError('a session that is kept needs a client id, by which it is found again: -i ID')
   const version = VERSIONS.get(given.text('version') ?? '5') ?? 5
   const willTopic = given.text('will topic')
   const authentication = authenticationOf(given, version, username)
@@ -110,7 +111,7 @@ export async function connectionOf(given: Given, address: Address, shell: Messag
         : {
             topic: willTopic,
             payload: Buffer.from(given.text('will payload') ?? ''),
-            qos: given.qos('will qos'),
+            qos: qosOf(given, 'will qos'),
             retain: given.has('will retain'),
             delaySeconds: given.number('will will-delay-interval'),
             properties: messagePropertiesOf(given, 'will'),
@@ -119,12 +120,12 @@ export async function connectionOf(given: Given, address: Address, shell: Messag
   }
 }
 
-function authenticationOf(given: Given, version: number, username: string | undefined): Connection['authentication'] {
+function authenticationOf(given: ParsedArgs, version: number, username: string | undefined): Connection['authentication'] {
   const method = given.text('connect authentication-method')
   const data = given.text('connect authentication-data')
   if (method === undefined && data === undefined) return undefined
-  if (version !== 5) throw wrong('--auth-method is of MQTT 5')
-  if (method === undefined) throw wrong('--auth-data needs --auth-method')
-  if (isScram(method) && data === undefined && username === undefined) throw wrong(`${method} needs a user name: -u NAME`)
+  if (version !== 5) throw usageError('--auth-method is of MQTT 5')
+  if (method === undefined) throw usageError('--auth-data needs --auth-method')
+  if (isScram(method) && data === undefined && username === undefined) throw usageError(`${method} needs a user name: -u NAME`)
   return { method, data: data === undefined ? undefined : Buffer.from(data) }
 }

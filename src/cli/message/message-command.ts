@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Carries out `robustmq pub` and `robustmq sub`, from their words to the exit code: 0 done, 1 failed, 2 wrong usage.
+
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { helpTable, optionRows, type ParsedArgs } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
 import { addressOf, connectionOf } from './connection.ts'
-import { type Given, parseMessageLine } from './message-line.ts'
-import { optionsOf, optionTable } from './message-options.ts'
+import { optionsOf, parseClientArgs } from './message-options.ts'
 import { FORMAT_HELP } from './message-text.ts'
 import type { MessageShell } from './mqtt-client.ts'
 import { messageOf, payloadsOf, publishAll } from './publish.ts'
@@ -13,25 +14,25 @@ import { type Ending, Reader, subscriptionsOf } from './subscribe.ts'
 
 /** `words` are those after the command. */
 export async function runMessageCommand(command: 'pub' | 'sub', words: readonly string[], shell: MessageShell): Promise<0 | 1 | 2> {
-  const line = parseMessageLine(command, words)
-  if (line.kind === 'help') {
+  try {
+    const given = parseClientArgs(words, optionsOf(command))
+    if (given !== 'help') return await (command === 'pub' ? publish(given, shell) : subscribe(given, shell))
     await shell.out(helpText(command))
     return 0
-  }
-  if (line.kind === 'misused') {
-    shell.err(`robustmq: ${printable(line.problem)}\nrobustmq ${command} --help explains it\n`)
-    return 2
-  }
-  try {
-    return await (command === 'pub' ? publish(line.given, shell) : subscribe(line.given, shell))
   } catch (error) {
-    if (!isPlatformError(error)) throw error
-    shell.err(`robustmq: ${printable(error.message)}\n`)
-    return error.code === ERROR_CODES.configInvalid ? 2 : 1
+    return reportFailure(command, error, shell)
   }
 }
 
-async function publish(given: Given, shell: MessageShell): Promise<0> {
+/** Prints a `PlatformError` and returns the exit code for it. Rethrows any other error. */
+export function reportFailure(command: string, error: unknown, shell: Pick<MessageShell, 'err'>): 1 | 2 {
+  if (!isPlatformError(error)) throw error
+  const isUsage = error.code === ERROR_CODES.configInvalid
+  shell.err(`robustmq: ${printable(error.message)}\n${isUsage ? `See robustmq ${command} --help\n` : ''}`)
+  return isUsage ? 2 : 1
+}
+
+async function publish(given: ParsedArgs, shell: MessageShell): Promise<0> {
   const address = addressOf(given)
   const message = messageOf(given, address)
   const payloads = await payloadsOf(given, shell)
@@ -48,7 +49,7 @@ async function publish(given: Given, shell: MessageShell): Promise<0> {
   return 0
 }
 
-async function subscribe(given: Given, shell: MessageShell): Promise<0 | 1> {
+async function subscribe(given: ParsedArgs, shell: MessageShell): Promise<0 | 1> {
   const address = addressOf(given)
   const subscriptions = subscriptionsOf(given, address)
   const reader = new Reader(given, shell)
@@ -72,7 +73,7 @@ async function subscribe(given: Given, shell: MessageShell): Promise<0 | 1> {
 }
 
 function helpText(command: 'pub' | 'sub'): string {
-  const options = optionTable(optionsOf(command))
+  const options = helpTable(optionRows(optionsOf(command)))
   const [usage, about] =
     command === 'pub'
       ? ['-t TOPIC -m TEXT', 'Publishes messages to any MQTT broker.']

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Options of the command line that go with a message: with what is published, or with the will.
-import type { Given } from './message-line.ts'
+import type { ParsedArgs } from '../options.ts'
 import type { MessageProperties } from './mqtt-client.ts'
 
-export function messagePropertiesOf(given: Given, packet: 'publish' | 'will'): MessageProperties {
+export function messagePropertiesOf(given: ParsedArgs, packet: 'publish' | 'will'): MessageProperties {
   const text = (name: string): string | undefined => given.text(`${packet} ${name}`)
   const number = (name: string): number | undefined => given.number(`${packet} ${name}`)
   const format = text('payload-format-indicator')

@@ -2,11 +2,11 @@
 // `robustmq pub`: publishes a text, a file, or what comes in on standard input.
 
 import { sleep } from '#base/pace/sleep'
+import type { ParsedArgs } from '../options.ts'
 import type { Address } from './connection.ts'
-import type { Given } from './message-line.ts'
+import { qosOf, usageError } from './message-options.ts'
 import { messagePropertiesOf } from './message-properties.ts'
 import type { Message, MessageShell, MqttClient } from './mqtt-client.ts'
-import { wrong } from './wrong-use.ts'
 
 const SOURCES: ReadonlyMap<string, string> = new Map([
   ['message', '-m TEXT'],
@@ -19,23 +19,23 @@ const SOURCES: ReadonlyMap<string, string> = new Map([
 const UNDER_WAY_MAX = 100
 
 /** Throws configInvalid when the options do not say what to publish. */
-export function messageOf(given: Given, { topic: addressed }: Address): Omit<Message, 'payload'> {
+export function messageOf(given: ParsedArgs, { topic: addressed }: Address): Omit<Message, 'payload'> {
   const sources = [...SOURCES.keys()].filter((key) => given.has(key))
-  if (sources.length !== 1) throw wrong(`pub takes one of ${[...SOURCES.values()].join(', ')}`)
+  if (sources.length !== 1) throw usageError(`pub takes one of ${[...SOURCES.values()].join(', ')}`)
   const topic = given.text('topic') ?? addressed
-  if (topic === undefined) throw wrong('pub needs a topic: -t TOPIC')
+  if (topic === undefined) throw usageError('pub needs a topic: -t TOPIC')
   if (topic === '' || /[+#\0]/.test(topic))
-    throw wrong(`'${topic}' is no topic to publish to: it is not empty, and '+' and '#' are for subscribers`)
+    throw usageError(`'${topic}' is no topic to publish to: it is not empty, and '+' and '#' are for subscribers`)
   return {
     topic,
-    qos: given.qos('qos'),
+    qos: qosOf(given, 'qos'),
     retain: given.has('retain'),
     properties: messagePropertiesOf(given, 'publish'),
   }
 }
 
 /** Payloads in order. Files are read before there is a connection. */
-export async function payloadsOf(given: Given, shell: MessageShell): Promise<AsyncIterable<Buffer>> {
+export async function payloadsOf(given: ParsedArgs, shell: MessageShell): Promise<AsyncIterable<Buffer>> {
   if (given.has('lines')) return linesOf(shell.input())
   const path = given.text('file')
   const payload =
@@ -60,7 +60,7 @@ export async function publishAll(client: MqttClient, message: Omit<Message, 'pay
   await Promise.all(underWay)
 }
 
-async function* repeated(payload: Buffer, given: Given, { clock }: MessageShell): AsyncGenerator<Buffer> {
+async function* repeated(payload: Buffer, given: ParsedArgs, { clock }: MessageShell): AsyncGenerator<Buffer> {
   const delayMs = (given.number('repeatDelay') ?? 0) * 1000
   for (let count = given.number('repeat') ?? 1; count > 0; count--) {
     yield payload

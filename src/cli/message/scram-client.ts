@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The client's side of SCRAM (RFC 5802, RFC 7677): proves that it knows the password without sending it, and wants the same proof of the broker.
+
 import { preparedPassword } from '#base/password'
 import type { HashDigest, Hashing } from '#base/port/hashing'
 import { saslprep } from '#base/text/saslprep'
-import { wrong } from './wrong-use.ts'
+import { usageError } from './message-options.ts'
 
 const DIGESTS: ReadonlyMap<string, HashDigest> = new Map([
   ['SCRAM-SHA-256', 'sha256'],
@@ -45,7 +46,7 @@ export class ScramClient {
     const serverFirst = challenge.toString()
     const [, nonce = '', salt = '', iterations = ''] = /^r=([^,]+),s=([A-Za-z0-9+/=]+),i=(\d{1,9})(?:,.*)?$/.exec(serverFirst) ?? []
     if (!nonce.startsWith(this.#nonce) || nonce === this.#nonce || Number(iterations) < 1 || Number(iterations) > ITERATIONS_MAX)
-      throw wrong('the broker does not keep to SCRAM')
+      throw usageError('the broker does not keep to SCRAM')
     const hashing = this.#hashing
     const salted = await hashing.pbkdf2(this.#password, Buffer.from(salt, 'base64'), Number(iterations), this.#digest)
     const withoutProof = `c=${Buffer.from(HEADER).toString('base64')},r=${nonce}`

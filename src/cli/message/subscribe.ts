@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq sub`: writes messages as they come, until there were enough, the time is over, or the user ends it.
 
+import type { ParsedArgs } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
 import type { Address } from './connection.ts'
-import type { Given } from './message-line.ts'
+import { qosOf, usageError } from './message-options.ts'
 import { messageJson, payloadText, readFormat } from './message-text.ts'
 import type { Message, MessageShell, MqttEvents, Subscription } from './mqtt-client.ts'
-import { wrong } from './wrong-use.ts'
 
 const RETAIN_HANDLING: Readonly<Record<string, 0 | 1 | 2>> = { always: 0, new: 1, never: 2, '0': 0, '1': 1, '2': 2 }
 
 /** Throws configInvalid when there is none. */
-export function subscriptionsOf(given: Given, { topic }: Address): readonly Subscription[] {
+export function subscriptionsOf(given: ParsedArgs, { topic }: Address): readonly Subscription[] {
   const filters = given.has('topic') ? given.texts('topic') : topic === undefined ? [] : [topic]
-  if (filters.length === 0 && !given.has('unsubscribe')) throw wrong('sub needs a topic or filter: -t FILTER')
+  if (filters.length === 0 && !given.has('unsubscribe')) throw usageError('sub needs a topic or filter: -t FILTER')
   return filters.map((filter) => ({
     filter,
-    qos: given.qos('qos'),
+    qos: qosOf(given, 'qos'),
     noLocal: given.has('noLocal'),
     retainAsPublished: given.has('retainAsPublished'),
     retainHandling: RETAIN_HANDLING[given.text('retainHandling') ?? 'always'] ?? 0,
@@ -28,7 +28,7 @@ export function subscriptionsOf(given: Given, { topic }: Address): readonly Subs
 type Render = (message: Message, nowMs: number) => string | Buffer
 
 /** Throws configInvalid for a format that does not exist. */
-function renderOf(given: Given): Render {
+function renderOf(given: ParsedArgs): Render {
   const isRaw = given.has('raw')
   const end = given.has('noNewline') ? '' : '\n'
   if (given.text('output') === 'json') return (message, nowMs) => `${messageJson(message, nowMs)}\n`
@@ -36,7 +36,7 @@ function renderOf(given: Given): Render {
   if (format !== undefined) {
     const reading = readFormat(format)
     if ('unknown' in reading)
-      throw wrong(`-F: ${reading.unknown} stands for nothing; robustmq sub --help lists what does, and --output json shows everything`)
+      throw usageError(`-F: ${reading.unknown} stands for nothing; robustmq sub --help lists what does, and --output json shows everything`)
     return (message, nowMs) => Buffer.concat([Buffer.from(reading.render(message, nowMs, isRaw)), Buffer.from(end)])
   }
   const isVerbose = given.has('verbose')
@@ -60,7 +60,7 @@ export class Reader implements MqttEvents {
   readonly #shows: (message: Message) => boolean
   #end: (ending: Ending) => void = () => undefined
 
-  constructor(given: Given, shell: MessageShell) {
+  constructor(given: ParsedArgs, shell: MessageShell) {
     this.#shell = shell
     this.#render = renderOf(given)
     this.#countMax = given.number('count') ?? Number.POSITIVE_INFINITY

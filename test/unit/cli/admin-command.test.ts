@@ -88,7 +88,7 @@ describe('requests of ctl', () => {
     assert.equal(await run('users', 'create', 'ann', '--allow-anonymous'), 0)
     assert.deepEqual(bodyOf(sent[0]), { username: 'ann', password: 'secret-1', allowAnonymous: true })
     assert.equal(await run('users', 'update', 'ann', '--password=secret-2'), 2)
-    assert.match(said.err, /--password takes no value: the password is asked for/)
+    assert.match(said.err, /--password takes no value: the command prompts for the password/)
   })
 
   it('pages are followed up to the limit', async () => {

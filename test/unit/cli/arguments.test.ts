@@ -48,6 +48,7 @@ describe('arguments of ctl', () => {
       ['cluster status --node', /--node needs a value/],
       ['cluster status --node h:1', /--node takes the id/],
       ['cluster status --timeout soon', /--timeout takes a duration/],
+      ['cluster remove 3 --lose-messages=false', /--lose-messages takes no value/],
       ['cluster status --json --json', /--json is given twice/],
     ]
     for (const [line, problem] of problems) {

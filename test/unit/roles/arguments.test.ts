@@ -51,14 +51,14 @@ describe('arguments', () => {
       ['-p 1883', '-p is not an option'],
       ['--port=1883', '--port is not an option: did you mean --set mqtt.tcp_port=VALUE?'],
       ['--data-path /x', '--data-path is not an option: did you mean --set data_path=VALUE?'],
-      ['a.toml b.toml', 'b.toml is not an option'],
-      ['--set cluster.secret hunter2', '--set takes section.key=value as one word, in quotes if it has blanks'],
-      ['--config', '--config needs a value'],
-      ['--config=', '--config needs a value'],
-      ['--set', '--set needs a value'],
+      ['a.toml b.toml', 'b.toml: only one configuration file is allowed'],
+      ['--set cluster.secret hunter2', '--set takes section.key=value as one argument; quote it if it contains spaces'],
+      ['--config', '--config needs a value: --config FILE'],
+      ['--config=', '--config needs a value: --config FILE'],
+      ['--set', '--set needs a value: --set section.key=value'],
       ['--config a --config b', '--config is given twice'],
       ['--check=yes', '--check takes no value'],
-      ['--check --print-config', '--check and --print-config exclude each other'],
+      ['--check --print-config', '--check and --print-config are mutually exclusive'],
     ]
     for (const [line, problem] of problems) assert.deepEqual(parse(line), { kind: 'misused', problem })
   })

@@ -71,7 +71,7 @@ it('every route has a command, and every command a route that takes what it give
   assert.deepEqual(routes.map(({ call }) => call).sort(), [...new Set(calls.map(({ call }) => call))].sort())
   for (const { call, parameters } of routes) {
     const fields = calls.filter((command) => command.call === call).flatMap(({ operands, options }) => [...operands, ...options])
-    const given = fields.map(({ to }) => to).filter((to) => !/^(body|local)\.|^query\.(limit|after)$/.test(to))
+    const given = fields.map(({ key }) => key).filter((key) => !/^(body|local)\.|^query\.(limit|after)$/.test(key))
     assert.deepEqual([...new Set(given)].sort(), [...parameters].sort(), call)
   }
 })

@@ -12,7 +12,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     columns: columns('USERNAME username', 'SUPERUSER superuser flag', 'SOURCE source'),
   }),
   command('users create', 'POST /users', 'Create a user of MQTT; the password is asked for', {
-    operands: [{ ...USER, to: 'body.username' }],
+    operands: [{ ...USER, key: 'body.username' }],
     options: [
       option('superuser', 'body.superuser', 'No rule concerns a superuser'),
       HASH,

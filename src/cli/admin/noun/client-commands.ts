@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands about clients, their sessions, and messages.
 import { AGGREGATES } from '#contract/client/search-client'
-import { type Command, columns, command, type Option, operand, option } from '../command.ts'
+import type { Option } from '../../options.ts'
+import { type Command, columns, command, operand, option } from '../command.ts'
 
 const CLIENT = operand('CLIENT-ID', 'path.clientId', 'Id of the client')
 export const NODE = option('node NODE', 'query.node', 'Only of this node', 'number')

@@ -47,7 +47,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
   }),
   command('kafka-topics create', 'POST /kafka/topics', 'Create a topic: kafka-topics create orders retention.ms=86400000 --partitions 3', {
     operands: [
-      { ...TOPIC, to: 'body.name' },
+      { ...TOPIC, key: 'body.name' },
       { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true },
     ],
     options: [
