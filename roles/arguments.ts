@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The command line of the server.
+// Parses the `robustmq` command line and dispatches to the subcommands' parsers.
 
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
@@ -22,66 +22,66 @@ export interface ConfigOptions {
   readonly file: string | undefined
   /** 'section.key=value', in order. */
   readonly settings: readonly string[]
-  /** Not of the command line: what was set for all nodes while they ran. */
+  /** Cluster-wide settings changed at runtime. These do not come from the command line. */
   readonly runtime?: RuntimeValues
 }
 
-/** Of a start; where nothing is started, they change nothing. */
+/** Options that only take effect when a node starts. */
 export interface StartOptions {
   /** Create the file that cluster.secret_file names when there is none. */
   readonly createSecret?: true
 }
 
-/** On the command line of a process that serves clients for its node, and has its configuration from there. */
+/** Starts a worker process, which serves clients and receives its configuration from the parent node. */
 export const WORKER_OPTION = '--worker'
 
-/** For which way of logging in a password is hashed. */
+/** The authentication mechanism that a password is hashed for. */
 export type PasswordForm = (typeof PASSWORD_FORMS)[number]
 const PASSWORD_FORMS = ['scrypt', 'scram-sha-256', 'scram-sha-512'] as const
 
 export type Command =
-  /** `isCheck`: the backup is only read. */
+  /** With `isCheck`, the backup is only verified. */
   | ({ readonly kind: 'restore'; readonly backup: string; readonly isCheck: boolean } & ConfigOptions)
   | ({ readonly kind: 'recover' } & ConfigOptions)
   | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOrder)
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
   | { readonly kind: 'version' | 'help' }
-  /** Not for people: a node starts it. */
+  /** Internal: only a node starts workers. */
   | { readonly kind: 'worker' }
   | { readonly kind: 'hash-password'; readonly form: PasswordForm }
   | { readonly kind: 'misused'; readonly problem: string }
-  /** A command for people at a shell, which reads its words itself. */
+  /** An admin API command, which parses its own arguments. */
   | { readonly kind: 'shell'; readonly words: readonly string[] }
   | { readonly kind: 'message'; readonly verb: 'pub' | 'sub' | 'bench'; readonly words: readonly string[] }
   | CtlParsing
 
 export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]...
        robustmq restore BACKUP [[--config] FILE] [--set section.key=value]...
-                                        makes the empty data_path that of a node with all that a backup of "robustmq ctl backup" holds;
-                                        with --check it only reads the backup and says what is in it
+                                        restore a backup from "robustmq ctl backup" into an empty data_path;
+                                        with --check, only verify the backup and list its contents
        robustmq recover [[--config] FILE] [--set section.key=value]...
-                                        rebuilds a cluster that has lost its quorum for good from this node, running or stopped
-       robustmq ctl NOUN VERB           shows and steers a node that runs: clients, sessions, messages, cluster, …; robustmq ctl --help says how
-       robustmq pub -t TOPIC -m TEXT    publishes a message; robustmq pub --help
-       robustmq sub -t FILTER           writes messages as they come; robustmq sub --help
-       robustmq bench LOAD              measures a broker: conn, pub, sub, latency; robustmq bench --help
+                                        rebuild a cluster from this node, running or stopped, after a permanent loss of quorum
+       robustmq ctl NOUN VERB           manage a running cluster; see robustmq ctl --help
+       robustmq pub -t TOPIC -m TEXT    publish a message; see robustmq pub --help
+       robustmq sub -t FILTER           subscribe and print messages; see robustmq sub --help
+       robustmq bench SCENARIO          benchmark a broker (conn, pub, sub, latency); see robustmq bench --help
 
   -c, --config FILE        read the configuration from FILE; without it every key has its default
-  --set section.key=value  set a key; wins over the environment (ROBUSTMQ_<SECTION>__<KEY>) and the file; may be repeated
-  --create-secret          when there is no file at cluster.secret_file, write one with a new secret; of nodes that share the file, one does
-  --check                  check the configuration, and the certificates and data that it names, and exit
+  --set section.key=value  set a key, overriding the environment (ROBUSTMQ_<SECTION>__<KEY>) and the file; may be repeated
+  --create-secret          generate cluster.secret_file if it is missing; safe for nodes that share the file
+  --check                  validate the configuration, certificates and data directory, and exit
   --print-config           print the configuration in effect, with the source of each value, and exit
-  --hash-password [FORM]   read a password from the terminal or standard input, print the key for [[security.users]] that holds its hash, and exit;
+  --hash-password [FORM]   read a password from the terminal or standard input, print its password_hash for [[security.users]], and exit;
                            FORM is scrypt (default), scram-sha-256 or scram-sha-512
   -V, --version            print the version and exit
   -h, --help               print this help and exit
 
-Exit codes: 0 clean stop, 1 failure, 2 wrong usage or configuration.
+Exit codes: 0 clean stop, 1 failure, 2 invalid usage or configuration.
 `
 
 const OPTIONS: readonly Option[] = [
   { ...option('config', '-c --config FILE'), isStrict: true },
-  { ...option('set', '--set section.key=value'), type: 'list' },
+  option('set', '--set section.key=value', '', 'list'),
   option('createSecret', '--create-secret'),
   option('check', '--check'),
   option('printConfig', '--print-config'),
@@ -121,7 +121,7 @@ function ctl(words: readonly string[]): Command {
 
 function restore([backup, ...options]: readonly string[]): Command {
   if (backup === undefined || backup.startsWith('-'))
-    return misused('restore takes the file of a backup first: robustmq restore BACKUP [CONFIG]')
+    return misused('restore takes the backup file first: robustmq restore BACKUP [CONFIG]')
   const rest = parseArguments(options)
   if (rest.kind !== 'run' && rest.kind !== 'check')
     return rest.kind === 'misused' || rest.kind === 'help' ? rest : misused('restore takes only a configuration, and --check')
@@ -134,7 +134,7 @@ function recover(options: readonly string[]): Command {
   return rest.kind === 'misused' || rest.kind === 'help' ? rest : misused('recover takes only the configuration of the surviving node')
 }
 
-/** `words` are those after the option. What is no form may be a password: it is not repeated. */
+/** An invalid argument may be the password itself, so the error does not echo it. */
 function hashPassword([word = 'scrypt', ...more]: readonly string[]): Command {
   const form = PASSWORD_FORMS.find((known) => known === word.toLowerCase().replaceAll('_', '-'))
   return form === undefined || more.length > 0
@@ -142,7 +142,7 @@ function hashPassword([word = 'scrypt', ...more]: readonly string[]): Command {
     : { kind: 'hash-password', form }
 }
 
-/** 'config.toml' or '/etc/robustmq', and no command of another program, such as 'start'. */
+/** Matches 'config.toml' or '/etc/robustmq', but not a guessed subcommand such as 'start'. */
 const looksLikeFile = (word: string): boolean => /^[^-\u2010-\u2015].*[./\\]|^[./]/u.test(word)
 
 function hintFor(word: string): string {

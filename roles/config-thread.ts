@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The thread that reads a long configuration while the node goes on serving.
+// Entry point of the thread that parses a large configuration file while the node keeps serving.
 import { readFileSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import type { ConfigOptions } from './arguments.ts'
 import { piecesOf } from './configuration/config-pieces.ts'
 import { readConfig } from './configuration/configuration.ts'
 
-/** What `runThread` hands over. */
+/** The `workerData` that `runThread` passes. */
 interface Task {
   readonly input: ConfigOptions
   readonly output: { postMessage(piece: unknown): void }

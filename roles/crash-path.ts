@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The end of a process that failed: the last line, then the store is closed, then the exit.
+// Terminates a failed process: writes the final log line, closes the store, and exits.
 //
-// RocksDB has threads of its own, and when `exit` takes its globals from under one of them the process aborts instead of ending with a code. Closing joins them.
+// Closing the store joins RocksDB's threads. If `exit` destroyed their globals first, the process would abort without an exit code.
 import { isPlatformError } from '#base/error'
 import type { Kv } from '#base/port/kv'
 
-/** A store that hangs is the reason to end as often as not, and is not waited for. */
+/** Deadline for closing the store, since a hung store is often the cause of the crash. */
 const CLOSE_MS = 500
 
 export interface CrashPathEffects {
-  /** Writes a line. */
+  /** Writes a line to standard error. */
   readonly say: (line: string) => void
   readonly after: (delayMs: number, fire: () => void) => void
   readonly exit: (code: number) => void
-  /** Ends the process from outside: an exit waits for threads, and those of a store that hangs never come back. */
+  /** Sends SIGKILL. A normal exit would wait forever for the threads of a hung store. */
   readonly kill: () => void
 }
 
@@ -26,25 +26,27 @@ export class CrashPath {
     this.#effects = effects
   }
 
-  /** Whether the last line is written: nothing may come after it. */
+  /** True once the final line is written; nothing may be logged after it. */
   get begun(): boolean {
     return this.#begun
   }
 
-  /** What is closed before the exit from now on. */
+  /** Registers the store to close before exiting. */
   closes(store: Pick<Kv, 'close'>): void {
     this.#store = store
   }
 
   /**
-   * The end for that reason. Harmless when repeated: the first reason is the one that counts. A failure leaves the loop running while the store closes: whoever
-   * tells of it has halted already, and what is acknowledged until the exit rests on the log. A bug can't be trusted with another turn, and exits at once.
+   * Exits because of an error; only the first call has an effect.
+   *
+   * After a `PlatformError`, the event loop keeps running while the store closes: the failed component has already halted, and
+   * anything acknowledged meanwhile is durable in the log. Any other error is a bug, and exits immediately.
    */
   crash(reason: unknown, exitCode: number): void {
     this.#end(`fatal: ${lastWords(reason)}`, exitCode, isPlatformError(reason) ? this.#store : undefined)
   }
 
-  /** The same with a line that is not of an error. */
+  /** Like `crash`, with a preformatted message. */
   end(line: string, exitCode: number): void {
     this.#end(line, exitCode, this.#store)
   }
@@ -58,15 +60,15 @@ export class CrashPath {
     if (store === undefined) leave()
     else {
       after(CLOSE_MS, kill)
-      // How the store closed does not matter any more.
+      // Exits even if closing fails.
       store.close().then(leave, leave)
     }
   }
 }
 
-/** One line. A failure of the catalogue explains itself; of anything else, which is a bug, the stack is worth more than the message. */
+/** Formats an error on one line: the message of a `PlatformError`, or the stack trace of a bug. */
 export function lastWords(reason: unknown): string {
-  if (!(reason instanceof Error)) return `something was thrown that is no error: ${String(reason)}`
+  if (!(reason instanceof Error)) return `a non-Error value was thrown: ${String(reason)}`
   const words = isPlatformError(reason) ? reason.message : (reason.stack ?? reason.message)
   return words.replaceAll(/\s*\n\s*/g, ' | ')
 }

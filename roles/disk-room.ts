@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Opens the data directory once its disk has the room that a start takes. A node that ended on a full disk would only be started again, for ever: it waits, says why in the log and to whoever asks for its
-// health, and goes on by itself.
+// Opens the data directory once the disk has enough free space. Exiting on a full disk would cause a restart loop, so the node waits
+// and reports the reason in the log and on its health endpoint.
 
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
@@ -10,7 +10,6 @@ import { NodeDisk } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './wiring/admin-port.ts'
 
-/** Lines in the log are so many checks apart. */
 const CHECKS_PER_LINE = 30
 
 export async function openDisk(clock: Clock, logger: Logger, config: Config): Promise<NodeDisk> {
@@ -24,19 +23,19 @@ export async function openDisk(clock: Clock, logger: Logger, config: Config): Pr
     if (health !== undefined || config.httpPort === 0) return
     const app = createAdminApp({ logger, unready: () => [`disk: ${reason}`], metrics: undefined })
     health = new HttpServer(clock, adminPortOf({ clock, logger }, config), app.fetch)
-    // Whoever has the port is told of by the start itself.
+    // A port conflict is reported later, when the node starts.
     health.start().catch(() => undefined)
   })
-  if (checks > 0) logger.log('info', 'the disk has room: starting')
+  if (checks > 0) logger.log('info', 'disk space is available: starting')
   await health?.stop()
   return disk
 }
 
-/** How the store of a running node waits for a full disk. */
+/** Lets the store of a running node wait for free disk space. */
 export const storeSpace = (disk: NodeDisk, clock: Clock, logger: Logger) => ({
   freeBytes: async () => (await disk.space()).freeBytes,
   untilEnough: () => {
-    logger.log('warn', 'the store met a full disk: it is reopened when there is space', { path: disk.fullPath('') })
+    logger.log('warn', 'the disk is full: the store reopens when space is available', { path: disk.fullPath('') })
     return roomToStart({ disk, clock }, () => undefined)
   },
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the command line to the exit code. The only file that ends the process.
+// The program's entry point: runs the command and exits with its code.
 import { readFileSync, statSync } from 'node:fs'
 import { assertNever } from '#base/assert'
 import type { LoadedConfig } from '#base/config/load'
@@ -105,7 +105,7 @@ async function check(command: ConfigOptions): Promise<boolean> {
   return problems.length === 0
 }
 
-/** Resolves with what is to be said. */
+/** Returns the report to print. */
 async function restore(command: Extract<Command, { readonly kind: 'recover' | 'restore' | 'archive-restore' }>): Promise<string> {
   if (command.kind === 'recover') {
     const { recoverNode } = await import('./command/recover/recovery.ts')
@@ -119,7 +119,7 @@ async function restore(command: Extract<Command, { readonly kind: 'recover' | 'r
   return await (command.isCheck ? checkBackup(command.backup) : restoreNode(command.backup, load(command), crash))
 }
 
-/** Prints the hash of a password that is asked for. False when none is given. */
+/** Reads a password and prints its hash. Returns false if none was entered. */
 async function hash(form: PasswordForm): Promise<boolean> {
   const { stdin, stderr } = process
   const password = stdin.isTTY ? await askPassword(stdin, (text) => stderr.write(text)) : await readPassword(stdin)
@@ -129,7 +129,7 @@ async function hash(form: PasswordForm): Promise<boolean> {
   return isGiven
 }
 
-/** The exit code of work that ends with something to say. */
+/** Prints the report or the error, and returns the exit code. */
 async function finished(work: Promise<string>): Promise<number> {
   try {
     const text = await work
@@ -142,12 +142,12 @@ async function finished(work: Promise<string>): Promise<number> {
   }
 }
 
-/** The configuration, or the end of the process with all that is wrong with it. */
+/** Loads the configuration, or prints all its errors and exits. */
 function load(options: ConfigOptions, requiredSecrets?: readonly string[]): LoadedConfig {
   return accepted(read(options, requiredSecrets))
 }
 
-/** The same with a look into what only a node needs. */
+/** Like `load`, but also validates the connectors. */
 async function loadAll(options: ConfigOptions): Promise<LoadedConfig> {
   return accepted(await withConnectors(read(options)))
 }
@@ -162,7 +162,7 @@ function read(options: ConfigOptions, requiredSecrets?: readonly string[]): Conf
   return readConfig(options, { environment: process.env, readFile: (name) => readFileSync(name), requiredSecrets })
 }
 
-/** Ends the process when there can be no file. */
+/** Exits if the file cannot be created. */
 async function createSecret({ secretFile }: Config['cluster']): Promise<void> {
   if (secretFile === '') {
     say('--create-secret needs cluster.secret_file, which names the file')
@@ -181,7 +181,7 @@ async function readAgain(options: ConfigOptions, clock: Clock, running: LoadedCo
   return await withConnectors(isLong(options) ? await readLong(options, clock, running) : read(options))
 }
 
-/** Refused when a connector can't be what its table says. What knows connectors is loaded only where there are some. */
+/** Validates the connector tables. The connector code is only loaded if there are any. */
 async function withConnectors(reading: ConfigReading): Promise<ConfigReading> {
   if (reading.kind === 'refused' || reading.config.connector.length === 0) return reading
   const { checkConnectors } = await import('./configuration/check-connectors.ts')
@@ -193,7 +193,7 @@ function isLong({ file }: ConfigOptions): boolean {
   try {
     return file !== undefined && statSync(file).size >= LONG_BYTES
   } catch {
-    // Whoever reads the file says why it cannot be read.
+    // `readConfig` reports why the file is unreadable.
     return false
   }
 }
@@ -231,7 +231,7 @@ function say(line: string): void {
   process.stderr.write(`robustmq: ${line}\n`)
 }
 
-/** The last words of the process (R48). */
+/** Every unhandled error terminates the process. */
 function crash(reason: unknown): void {
   crashPath.crash(reason, EXIT.failure)
 }

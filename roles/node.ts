@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The life of a node: components start in order and stop in reverse.
+// A node's lifecycle: components start in order and stop in reverse order.
 import { assert } from '#base/assert'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -7,24 +7,24 @@ import { messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 
-/** The time in which everything must have stopped. Container runtimes kill after 10 s. */
+/** Shutdown deadline. Container runtimes send SIGKILL after 10 s. */
 export const STOP_MS_MAX = 9_500
 
 export type StopOutcome =
   | { readonly kind: 'clean' }
-  /** What failed to stop, or had not stopped in time. What it owed may not be durable. */
+  /** Some components failed to stop or timed out, so their pending writes may not be durable. */
   | { readonly kind: 'unclean'; readonly problems: readonly string[] }
 
 export class Node {
   readonly #clock: Clock
   readonly #logger: Logger
   #components: readonly Component[] = []
-  /** The first so many of the components have been started, or are being started. */
+  /** The number of components, from the first, that have started or are starting. */
   #startedCount = 0
   #state: 'starting' | 'running' | 'stopping' = 'starting'
   #starting: Promise<void> = Promise.resolve()
   #stopping: Promise<StopOutcome> | undefined
-  /** What the stop waits for. */
+  /** What the shutdown is waiting for, for the timeout message. */
   #stoppingName = 'the start'
 
   constructor(clock: Clock, logger: Logger) {
@@ -33,8 +33,8 @@ export class Node {
   }
 
   /**
-   * Starts the components, each once the one before it can serve. Rejects with the first failure; what has been started is stopped by then.
-   * Returns 'stopped' when `stop` was called meanwhile.
+   * Starts the components one after another. On a failure, stops those already started and rejects. Returns 'stopped' if `stop` was
+   * called meanwhile.
    */
   async start(components: readonly Component[]): Promise<'running' | 'stopped'> {
     assert(this.#components.length === 0, 'a node starts once')
@@ -57,7 +57,7 @@ export class Node {
     return this.#stopping
   }
 
-  /** Hands a configuration to the components in the order of their start. Returns which of them failed to take it over; never rejects. */
+  /** Applies a configuration to the components in start order. Returns their errors and never rejects. */
   async reload(config: Config): Promise<readonly string[]> {
     const problems: string[] = []
     for (const component of this.#components) {
@@ -86,7 +86,7 @@ export class Node {
     })
   }
 
-  /** What somebody should look at although the node serves. */
+  /** Conditions that need an operator's attention but do not affect readiness. */
   warnings(): readonly string[] {
     return this.#components.flatMap((component) => (component.warnings?.() ?? []).map((warning) => `${component.name}: ${warning}`))
   }
@@ -121,7 +121,7 @@ export class Node {
     return problems.length === 0 ? { kind: 'clean' } : { kind: 'unclean', problems }
   }
 
-  /** A component that fails to stop does not keep the others from stopping. One whose start failed is stopped too: it may hold something. */
+  /** Continues past failures. A component whose start failed is also stopped, because it may hold resources. */
   async #stopAll(problems: string[]): Promise<void> {
     await Promise.allSettled([this.#starting])
     for (const component of this.#components.slice(0, this.#startedCount).reverse()) {

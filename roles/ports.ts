@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Opens the real ports of a node, once.
+// Creates the production implementations of a node's ports: clock, disk, store, network and so on.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { refuseUnfinished } from '#backup'
@@ -36,7 +36,7 @@ import { recordRoles } from './cluster/role-change.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
 import { openDisk, storeSpace } from './disk-room.ts'
 
-/** Directory of RocksDB below the data path. The write-ahead log has its own beside it. */
+/** RocksDB's directory under data_path. The write-ahead log has a separate one. */
 const KV_DIRECTORY = 'kv'
 
 export interface RealPorts extends Ports {
@@ -44,16 +44,16 @@ export interface RealPorts extends Ports {
   readonly identity: Identity
 }
 
-/** Clock and logger, which are there before anything can fail. */
+/** The ports that are created first, so that startup failures can be logged. */
 export interface EarlyPorts {
   readonly clock: NodeClock
   readonly logger: JsonLogger
 }
 
-/** The store as the first component: it is closed when everything above it has stopped, and with it the data directory is given up. */
+/** Starts early and therefore stops last. Closing the store releases the lock on the data directory. */
 export const storeComponent = ({ kv }: Ports): Component => ({ name: 'kv', start: async () => {}, stop: () => kv.close() })
 
-/** The log as a component: its level can change. */
+/** Applies the log level on reload. */
 export const logComponent = ({ logger }: EarlyPorts): Component => ({
   name: 'log',
   start: async () => {},
@@ -61,7 +61,7 @@ export const logComponent = ({ logger }: EarlyPorts): Component => ({
   reload: ({ log }) => logger.setLevel(log.level),
 })
 
-/** Earlier versions took the `~` of "~/data" for the name of a folder where the server was started. Data there is not to be left without a word. */
+/** Earlier versions did not expand "~/data" and created a directory named `~`. Refuses to start empty while data remains there. */
 function refuseLeftData(dataPath: string, home: string): void {
   if (home === '' || !dataPath.startsWith(`${home}/`)) return
   const left = `./${join('~', dataPath.slice(home.length))}`
@@ -71,7 +71,7 @@ function refuseLeftData(dataPath: string, home: string): void {
   throw new PlatformError(ERROR_CODES.configInvalid, `the data is in ${left}, where an earlier version kept it: ${advice}`)
 }
 
-/** `write` is given whole lines. `scope`: what all of them begin with. */
+/** `write` receives complete lines. `scope` prefixes the scope of every line. */
 export function openEarlyPorts(config: Config, write: (line: string) => void, scope = ''): EarlyPorts {
   const clock = new NodeClock()
   return { clock, logger: JsonLogger.open(clock, write, { ...config.log, scope }) }
@@ -90,9 +90,9 @@ export async function openStore(
   return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, crash, isolates: isRecordKey, bufferBytes, ...options })
 }
 
-/** What a process that shares its work with others does in another way. */
+/** Resource sharing between a node and its worker processes. */
 export interface SharedProcess {
-  /** How many share the machine. */
+  /** The number of processes that share the machine's memory. */
   readonly processes: number
   openNetwork(logger: Logger, socketsMax: number): Network
 }
@@ -136,7 +136,7 @@ export async function openPorts(
     metrics: new PrometheusMetrics(),
     probe: new NoProbe(),
     crash,
-    // Once more under the lock of the store: another process may have made its own first start at the same moment.
+    // Reread under the store's lock, because another process may have initialized the directory concurrently.
     identity: await readIdentity(),
   }
 }

@@ -1,3 +1,3 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the build makes of main.ts. It runs when it is imported.
+// The bundle built from main.ts. Importing it runs the program.
 declare module '*/program/main.js'

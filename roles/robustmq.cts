@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // SPDX-License-Identifier: Apache-2.0
-// The executable. Old versions of Node.js must be able to read it, since it is what tells them that they are too old.
+// The executable. It must parse on old versions of Node.js, because it reports that they are unsupported.
 declare const require: (name: string) => { readonly engines: { readonly node: string } }
 
 /** '>=20.18' */
@@ -12,11 +12,10 @@ if (isTooOld()) {
   )
   process.exitCode = 1
 } else {
-  // The thread pool takes its size when it is first used, so it is set before any other module is loaded: synced writes of RocksDB and of the log
-  // run there, and four threads would make them wait for each other. Each thread has a heap of its own in the C library, which keeps what was once
-  // needed: threads beyond those that work at the same time cost memory.
+  // The thread pool is sized on first use, so this precedes all imports. Synced writes of RocksDB and the log would queue behind each
+  // other with the default four threads. More than eight would waste memory, since each thread has its own malloc arena.
   if (process.env['UV_THREADPOOL_SIZE'] === undefined) process.env['UV_THREADPOOL_SIZE'] = '8'
-  // `scripts/set-up/program.mjs` makes it of main.ts and all that this imports.
+  // Bundled from main.ts by `scripts/set-up/program.mjs`.
   void import('../program/main.js')
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node from its configuration to the exit of the process. Commands do without this file, and without all that it loads.
+// Runs a node from startup to process exit. Loaded lazily, so that other commands do not load the server.
 import { onlyServesClients } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
@@ -32,47 +32,47 @@ import { type EarlyPorts, logComponent, openEarlyPorts, openPorts, type RealPort
 import type { NodeView } from './wiring/admin.ts'
 import { NodeWorkers } from './wiring/node-workers.ts'
 
-/** npm sends the signal on that the terminal has already sent to the whole group: that is one wish, not two. */
+/** npm forwards a signal that the terminal has already sent to the process group. A repeat within this time is ignored. */
 const SIGNAL_ECHO_MS = 100
 
 export interface RunPorts {
   readonly crashPath: CrashPath
-  /** The last words of the process (R48). */
+  /** Logs a fatal error and exits. */
   readonly crash: (reason: unknown) => void
-  /** File, environment and arguments as they are now. */
+  /** Rereads the file, environment and arguments. */
   readonly readAgain: (clock: Clock, ...now: Parameters<ReadAgain>) => Promise<ConfigReading>
   readonly version: string
   readonly say: (line: string) => void
-  /** There when this process is a worker. */
+  /** Set if this process is a worker. */
   readonly worker?: WorkerSide
 }
 
-/** The node that a worker belongs to, as the worker knows it. */
+/** A worker's view of its parent node. */
 export interface WorkerSide extends SharedProcess {
-  /** From 1 on. */
+  /** The worker's number, starting at 1. */
   readonly worker: number
-  /** What was set for all nodes at run time. */
+  /** The cluster-wide runtime settings. */
   readonly runtime: RuntimeValues
-  /** The node ends, and there is no other one. */
+  /** True if the parent is stopping and is the cluster's only node. */
   readonly isAlone: boolean
   follow(duties: WorkerDuties): void
-  /** The cluster has given the worker this id. */
+  /** Reports the node id that the cluster assigned to this worker. */
   entered(node: number): void
-  /** Clients may come. */
+  /** Reports that the worker accepts clients. */
   ready(metrics: MetricsSource): void
 }
 
-/** What a node asks of its worker. */
+/** The commands that a node sends to its worker. */
 export interface WorkerDuties {
   stop(): void
-  /** Takes over what `readAgain` gives now. */
+  /** Applies the configuration that `readAgain` now returns. */
   reload(): void
 }
 
-/** Returns when the node serves, or was stopped before. */
+/** Resolves once the node is serving, or was stopped during startup. */
 export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain, version, say, worker }: RunPorts): Promise<void> {
   takeMemoryVariables()
-  // A node does not die of a log reader that went away.
+  // A closed log pipe must not crash the node.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
   const early = openEarlyPorts(given.config, (line) => crashPath.begun || process.stderr.write(line), worker && `worker${worker.worker}`)
   const node = new Node(early.clock, early.logger)
@@ -114,7 +114,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     const outcome = await node.start([logComponent(early), storeComponent(ports), ...parts])
     if (outcome === 'stopped') return
     reloader.open()
-    // In a cluster the compilers would hold up acknowledgements whenever a node joins.
+    // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
     if (worker !== undefined || isStandalone) compileEarly()
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
@@ -123,7 +123,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
   }
 }
 
-/** What was set at run time may not go with what the file says by now. */
+/** Throws if the saved runtime settings conflict with the current configuration file. */
 function accepted(reading: ConfigReading): LoadedConfig {
   if (reading.kind === 'loaded') return reading
   throw new PlatformError(ERROR_CODES.configInvalid, reading.problems.join('\n'))
@@ -153,18 +153,18 @@ function viewOf(
   }
 }
 
-/** A node does its work without pages, too. */
+/** Missing console files are not fatal. */
 async function openConsole({ hashing, logger }: RealPorts): Promise<readonly ConsoleFile[]> {
   try {
     return await readConsole({ hashing, files: programFiles }, 'dist/console')
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    logger.log('warn', 'the admin port has no pages', { error: error.message, advice: 'install or build RobustMQ again' })
+    logger.log('warn', 'the console files are missing', { error: error.message, advice: 'install or build RobustMQ again' })
     return []
   }
 }
 
-/** The result stops the node as a signal does, and may be called again. */
+/** Returns an idempotent function that stops the node like SIGTERM. */
 function stopOnSignals(node: Node, { clock, logger }: EarlyPorts, say: RunPorts['say']): () => void {
   let stoppingSinceMs: number | undefined
   const onSignal = (signal: NodeJS.Signals): void => {
@@ -173,7 +173,7 @@ function stopOnSignals(node: Node, { clock, logger }: EarlyPorts, say: RunPorts[
       logger.log('info', 'stopping', { signal })
       void stopAndExit(node, say)
     } else if (clock.monotonic() - stoppingSinceMs > SIGNAL_ECHO_MS) {
-      say(`${signal} while stopping: ended at once`)
+      say(`${signal} while stopping: exiting immediately`)
       process.exit(EXIT.failure)
     }
   }
@@ -190,8 +190,8 @@ async function stopAndExit(node: Node, say: RunPorts['say']): Promise<void> {
   process.exit(outcome.kind === 'clean' ? EXIT.clean : EXIT.failure)
 }
 
-/** The customary way to join names and versions to the other metrics of a node. */
+/** The conventional Prometheus info metric, for joining name and version labels to other metrics. */
 function declareInfo({ metrics }: RealPorts, config: Config, version: string): void {
   const labels = { cluster: config.clusterName, node: String(config.nodeId), version }
-  metrics.gauge('robustmq_info', 'Always 1; the labels say which node this is and what it runs.', () => 1, labels)
+  metrics.gauge('robustmq_info', 'Always 1; the labels identify the node and its version.', () => 1, labels)
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A worker ([broker] workers): a node that only serves clients, in a process that its node has started. That node gives it its configuration and its clients.
+// Runs a worker process ([broker] workers): a broker-only node that receives its configuration and client sockets from its parent.
 import { must } from '#base/assert'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
@@ -12,7 +12,7 @@ import type { ConfigReading } from './configuration/configuration.ts'
 import { EXIT } from './exit.ts'
 import { type RunPorts, runNode, type WorkerDuties, type WorkerSide } from './run-node.ts'
 
-/** Resolves when the worker serves, or was stopped before. False when no node has started this process. */
+/** Resolves once the worker is serving or stopped. Returns false if the process was not started by a node. */
 export async function runWorker(ports: Omit<RunPorts, 'readAgain' | 'worker'>): Promise<boolean> {
   const side = new NodeSide()
   const link = NodeLink.open({
@@ -53,15 +53,15 @@ class NodeSide implements WorkerSide {
   }
 
   get worker(): number {
-    return must(this.#order, 'a worker runs once it has its configuration').worker
+    return must(this.#order, 'the worker is configured').worker
   }
 
   get processes(): number {
-    return must(this.#order, 'as above').processes
+    return must(this.#order, 'the worker is configured').processes
   }
 
   get runtime(): RuntimeValues {
-    return must(this.#order, 'as above').runtime as RuntimeValues
+    return must(this.#order, 'the worker is configured').runtime as RuntimeValues
   }
 
   openNetwork(logger: Logger, socketsMax: number): Network {

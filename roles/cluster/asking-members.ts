@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a node that is not composed yet asks the members of its cluster, for as long as it takes to get an answer.
+// Queries the cluster's members during startup, before the node is composed, and retries until one responds.
 import { hostOf, isLoopback, isWildcard, portOf } from '#base/address'
 import { BROKER_NODES_FROM, onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
@@ -17,9 +17,9 @@ import { linkOptions } from './cluster-grpc.ts'
 
 /** Deadline of one call that a joining node makes. */
 export const ADMISSION_MS = 10_000
-const AWAITING_ADMISSION = 'waiting to be let in by the cluster'
+const AWAITING_ADMISSION = 'waiting for admission to the cluster'
 const PAUSE_MS = 1_000
-/** A node that waits says so once in so many rounds. */
+/** A waiting node logs one warning per this many attempts. */
 const ROUNDS_QUIET = 10
 
 export interface AskingPorts {
@@ -28,16 +28,16 @@ export interface AskingPorts {
   readonly logger: Logger
 }
 
-/** What a node waits for: as /health/ready and as the log tell it. */
+/** What the node is waiting for, worded for /health/ready and for the log. */
 export interface Waiting {
   readonly told: string
   readonly logged: string
 }
 
-/** What was asked for, or why nobody has answered yet. */
+/** The response, or the reason why there is none yet. */
 export type Reply<Answer> = { readonly answer: Answer } | { readonly problem: string }
 
-/** `ask` is called until it has an answer. Rejects as it does, as `linkOptions` and as `withHealth`. */
+/** Opens an operator connection and retries `query` until it succeeds. Rejects if `query`, `linkOptions` or `withHealth` does. */
 export async function askMembers<Answer>(
   ports: AskingPorts,
   config: Config,
@@ -54,7 +54,7 @@ export async function askMembers<Answer>(
   }
 }
 
-/** The same without a connection that is made for it. */
+/** Retries `query` until it succeeds, and serves the health endpoints meanwhile. */
 export function untilAnswered<Answer>(
   { clock, logger }: Omit<AskingPorts, 'files'>,
   config: Config,

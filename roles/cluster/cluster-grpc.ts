@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Opens what a node needs to talk to the others: its certificates, what it knows of its peers, and the gRPC parts made of them.
+// Loads a node's certificates and peer file, and creates the gRPC server, transport and client for cluster traffic.
 import { joinAddress } from '#base/address'
 import { BROKER_NODES_FROM } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
@@ -14,12 +14,15 @@ import { readClusterSecret } from './cluster-secret.ts'
 import { firstLineage } from './data-directory.ts'
 import { DiskGuard } from './disk-guard.ts'
 
-/** Consensus sends entries of at least one record, and whatever is not larger than this in one message. */
+/** Lower bound of the message size limit. Raft batches entries up to this size, and always sends at least one record. */
 const MESSAGE_BYTES_MIN = 16 * 1024 * 1024
-/** What a message holds besides the largest record. */
+/** Allowance for the framing around the largest record. */
 const MESSAGE_BYTES_AROUND = 1024 * 1024
 
-/** Rejects with configInvalid for a secret or certificates that cannot be used, as files are read, and as PeerFile does. Counts a start of the node: once in a process. `isStandalone`: its only peers are its own workers. */
+/**
+ * Increments the boot epoch, so it must be called once per process. A standalone node's only peers are its workers. Rejects with
+ * configInvalid for an unusable secret or certificate.
+ */
 export async function openClusterGrpc(ports: RealPorts, config: Config, isStandalone: boolean): Promise<ClusterParts> {
   const book = await PeerFile.open(ports.disk, ports.clock, await firstLineage(ports.disk, ports.random))
   const isSoleFounder = !isStandalone && !config.join && config.metaAddrs.length === 1
@@ -36,7 +39,7 @@ export async function openClusterGrpc(ports: RealPorts, config: Config, isStanda
   return { server, transport, client, joins, relays, book, guard, bootEpoch: book.bootEpoch }
 }
 
-/** How connections between nodes are protected, bounded and read. Rejects as `openClusterGrpc` does. */
+/** Security and size limits of connections between nodes. Rejects with configInvalid for an unusable secret or certificate. */
 export async function linkOptions(
   files: FileReader,
   config: Config,
@@ -54,7 +57,7 @@ export async function readTls(files: FileReader, { nodeId, cluster, broker }: Co
   const read = async (path: string): Promise<PemFile> => ({ path, bytes: await files.read(path) })
   const tls = { cert: await read(tlsCert), key: await read(tlsKey), ca: await read(tlsCa) }
   checkClusterTls(tls, nodeId)
-  // Its workers show the same.
+  // Workers present the node's certificate.
   if (broker.workers > 1) checkClusterTls(tls, BROKER_NODES_FROM)
   return tls
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The secret that the nodes of a cluster share, from the configuration or from the file that it names.
+// Reads the cluster secret from `cluster.secret` or `cluster.secret_file`.
 
 import type { Config } from '#base/config/schema'
 import { CLUSTER_SECRET, isClusterSecret } from '#base/config/section/cluster-schema'
@@ -7,7 +7,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
 
-/** '' when the cluster has none. Rejects with configInvalid when the file holds no secret, and as files are read. */
+/** Returns '' if no secret is configured. Rejects with configInvalid if the file is missing or invalid. */
 export async function readClusterSecret(files: FileReader, { secret, secretFile }: Config['cluster']): Promise<string> {
   if (secretFile === '') return secret
   const written = await readFile(files, secretFile)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The data directory of a cluster node as a whole: whether it has data, whether the cluster has refused it, and setting it aside for a rejoin.
+// Operations on a whole data directory: detecting data, recording that the cluster refused it, and moving it aside for a rejoin.
 import type { NodeAddress } from '#base/config/key'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,7 +13,7 @@ import { IDENTITY_FILE } from './identity.ts'
 
 export const REFUSAL_FILE = 'refused'
 const WAL = 'wal'
-/** All that belongs to one replica. Secrets, exports and files of the operator stay where they are. */
+/** The entries that make up a replica. Secrets, exports and the operator's own files are never moved. */
 export const REPLICA_ENTRIES = [WAL, 'kv', 'segments', 'logs', 'snapshot', 'archive-cache', 'lost-log', 'roles', IDENTITY_FILE, PEER_FILE]
 
 /** Keeps a refused node from starting while the members that hold the evidence are down. */
@@ -27,7 +27,7 @@ export interface Refusal {
 
 export const hasRaftLog = async (disk: Disk): Promise<boolean> => (await disk.list(WAL)).length > 0
 
-/** Data that was written outside of a cluster begins one of its own. */
+/** Data written outside a cluster gets a new cluster id. */
 const newCluster = (random: Random, origin: 'standalone' | 'restored'): Lineage => ({
   clusterId: random.bytes(16).toString('hex'),
   generation: 0,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Before a cluster node opens its data, it asks every member that it can reach what they remember of it. So it never votes with one member while
-// another holds evidence against its disk. This is also where a readmitted node takes up its new generation (D-050, D-051).
+// Before a node opens its data, it compares its disk with the records of every reachable member, so that it never votes with one
+// member while another holds evidence against the disk. A readmitted node also adopts its new generation here (D-050, D-051).
 
 import { isBrokerNode } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
@@ -32,22 +32,22 @@ const WAITING = { told: 'checking its disk with the members', logged: 'waiting t
 
 interface LocalData {
   readonly disk: Disk
-  /** '' without an identity. */
+  /** '' if there is no identity file. */
   readonly diskId: string
   readonly peers: PeerFile
   readonly hasLog: boolean
-  /** It has data, and has never been started in a cluster. */
+  /** The node has data but has never run in a cluster. */
   readonly isStandalone: boolean
   readonly refusal: Refusal | undefined
 }
 
 interface MemberAnswer {
   readonly hello: Hello
-  /** Undefined at an ordinary restart, and from a member that is starting, has no quorum, or is of an earlier release. */
+  /** Undefined on an ordinary restart, or if the member is starting, has no quorum, or runs an earlier release. */
   readonly state: RejoinState | undefined
 }
 
-/** Resolves with the configuration to run with. Rejects with dataDamaged when the disk is refused, and as `acceptIdentity` and `askMembers` do. */
+/** Returns the configuration to run with. Rejects with dataDamaged if the disk is refused, or with an error of `acceptIdentity`. */
 export async function checkDisk(ports: AskingPorts, config: Config): Promise<Config> {
   const local = await inspect(ports, config)
   const named = [...(local.refusal?.witnesses ?? []), ...config.metaAddrs].map(({ node, address }) => [node, address] as const)
@@ -56,7 +56,7 @@ export async function checkDisk(ports: AskingPorts, config: Config): Promise<Con
     operator.setPeers(members)
     const replies = await Promise.all([...members.keys()].map((member) => ask(ports.clock, operator, member, config.nodeId, local)))
     const answers = replies.filter((reply) => reply !== undefined)
-    // The directory is not locked yet. Read after the answers, it cannot look stale because another process is using it.
+    // The directory is not locked yet. Reading it after the responses keeps it from looking stale when another process is using it.
     return await conclude(ports, config, await inspect(ports, config), answers)
   })
 }
@@ -123,7 +123,7 @@ async function conclude(ports: AskingPorts, config: Config, local: LocalData, an
   return { answer: isFounded && !local.hasLog ? { ...config, join: true } : config }
 }
 
-/** A newer generation of this node's id that no disk has claimed yet. The data of another cluster of several nodes is never given up for it. */
+/** Finds a newer generation of this node's id that no disk has claimed. Never discards the data of a different multi-node cluster. */
 function openReadmission({ peers }: LocalData, answers: readonly MemberAnswer[]): RejoinState | undefined {
   const { clusterId, generation, origin } = peers.lineage
   const isExpendable = clusterId === '' || (peers.isAlone && origin === 'empty')

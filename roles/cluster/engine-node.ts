@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How an engine with an assigned id enters its cluster. It does so at every start, because its address may have changed.
+// Joins an engine with an assigned id to its cluster. This runs at every start, because the engine's address may have changed.
 //
 // The file `admission` is checked JSON {"version", "key"}. The random key is durable before an id is claimed for it, so a crash never
 // costs a second id. The id itself is stored in the identity file, which is created once the engine is a member.
@@ -25,8 +25,8 @@ const KEY_BYTES = 16
 const PROBE_MS = 2_000
 
 /**
- * Takes the result of `withAssignedId`, and returns the configuration with the engine's id and current address; that of any other node
- * is returned as it is. Waits for a quorum as long as it takes. Rejects with configInvalid, dataDamaged or dataVersion.
+ * Adds the engine's id and current address to the result of `withAssignedId`; other nodes' configurations are unchanged. Waits
+ * indefinitely for a quorum. Rejects with configInvalid, dataDamaged or dataVersion.
  */
 export async function joinAsEngine(ports: AskingPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
   const { config } = loaded
@@ -35,7 +35,7 @@ export async function joinAsEngine(ports: AskingPorts, loaded: LoadedConfig): Pr
   const known = config.nodeId === ASSIGNED_ENGINES_FROM ? undefined : config.nodeId
   const key = await openKey(ports, config, known === undefined)
   return await askForAdmission(ports, config, async (operator, member, nodeIp) => {
-    // Validates the address before the cluster hears of it.
+    // Validates the address before it is registered.
     const located = withMembership(loaded, config.nodeId, nodeIp)
     const address = joinAddress(nodeIp, config.grpcPort)
     const node = await admitEngine(accessThrough(operator, member, config), { key, node: known, address })
@@ -59,7 +59,7 @@ async function openKey({ files, clock, logger }: AskingPorts, config: Config, ma
       `${path} is missing or corrupt: restore it from a copy of this node's data, or start a new engine with an empty data_path`,
     )
   if (stored.version > VERSION)
-    throw new PlatformError(ERROR_CODES.dataVersion, `${path} is of a newer version of RobustMQ: start that version`)
+    throw new PlatformError(ERROR_CODES.dataVersion, `${path} was written by a newer version of RobustMQ: start that version`)
   return stored.key
 }
 

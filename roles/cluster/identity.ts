@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The identity of a node's data: an id drawn at the first start, and the settings that the data was laid out with (R35).
+// The identity file of a data directory: a disk id generated at the first start, and the settings that fix the data's layout.
 //
-// The file has two lines: JSON {"version", "diskId", "settings"}, and the CRC-32C of the first in hexadecimal. It is written once, before anything
-// else is, and read at each start, before anything else is opened.
+// The file has two lines: JSON {"version", "diskId", "settings"}, and its CRC-32C in hexadecimal. It is written once, before any other
+// data, and is read first at every start.
 import { assert } from '#base/assert'
 import { type Config, type KeyPlace, keysOf, SCHEMA } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -13,16 +13,16 @@ import { replaceFile } from '#base/replace-file'
 import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
 
 export interface Identity {
-  /** Unique in the world, and never the same again: a node that lost its data is another member (R35). */
+  /** Globally unique and never reused, so a node that lost its data cannot pass for the member it was. */
   readonly diskId: string
   /** The fixed settings by path. */
   readonly settings: ReadonlyMap<string, unknown>
 }
 
 export interface IdentityPlace {
-  /** As the user named it. */
+  /** The path as configured, for error messages. */
   readonly dataPath: string
-  /** Directories that hold data when there is anything in them. */
+  /** The node has data if any of these directories is not empty. */
   readonly dataDirectories: readonly string[]
 }
 
@@ -32,8 +32,8 @@ const BYTES_MAX = 65_536
 const FIXED: readonly KeyPlace[] = keysOf(SCHEMA).filter(({ key }) => key.fixed)
 
 /**
- * The identity of the data on the disk, created when there is no data yet. Rejects with configInvalid when the configuration does not fit the data,
- * with dataDamaged when the identity is lost or unreadable, and with dataVersion when a newer version has written it.
+ * Reads the identity, or creates it on an empty disk. Rejects with configInvalid if the configuration does not match the data,
+ * dataDamaged if the file is missing or corrupt, and dataVersion if a newer version wrote it.
  */
 export async function openIdentity(disk: Disk, random: Random, config: Config, place: IdentityPlace): Promise<Identity> {
   const { dataPath } = place
@@ -46,13 +46,16 @@ export async function openIdentity(disk: Disk, random: Random, config: Config, p
   return acceptIdentity(await readIdentity(disk), config, dataPath)
 }
 
-/** The identity in the file. Throws, as `openIdentity` rejects, when it is not one, or the configuration does not fit it. */
+/** Decodes the identity and checks the configuration against it. Throws the same errors as `openIdentity`. */
 export function acceptIdentity(bytes: Buffer, config: Config, dataPath: string): Identity {
   const identity = decodeIdentity(bytes)
   if (identity === 'damaged')
-    throw new PlatformError(ERROR_CODES.dataDamaged, `${dataPath}/${IDENTITY_FILE} is damaged: restore it from a copy of this node's data`)
+    throw new PlatformError(ERROR_CODES.dataDamaged, `${dataPath}/${IDENTITY_FILE} is corrupt: restore it from a copy of this node's data`)
   if (identity === 'newer')
-    throw new PlatformError(ERROR_CODES.dataVersion, `${dataPath}/${IDENTITY_FILE} is of a newer version of RobustMQ: start that version`)
+    throw new PlatformError(
+      ERROR_CODES.dataVersion,
+      `${dataPath}/${IDENTITY_FILE} was written by a newer version of RobustMQ: start that version`,
+    )
   const mismatches = mismatchesOf(identity, config)
   if (mismatches.length > 0)
     throw new PlatformError(
@@ -72,7 +75,7 @@ async function requireNoData(disk: Disk, { dataPath, dataDirectories }: Identity
   }
 }
 
-/** A setting that the file does not name was not fixed when it was written: the data was laid out as by its default. */
+/** A setting missing from the file became fixed in a later release, so the data uses its default. */
 function mismatchesOf({ settings }: Identity, config: Config): readonly string[] {
   return FIXED.flatMap((fixed) => {
     const { path, key } = fixed

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where a node has the numbers from that must be the same on all nodes, when its configuration does not say: from its data, or from the cluster that it joins. Once the node has begun its
-// data with other numbers, it could never belong to the cluster.
+// Resolves the group and stripe counts, which must match on all nodes. Counts that are not configured come from the node's data or
+// from the cluster it joins: data created with other counts could never join.
 import { onlyServesClients } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -14,17 +14,17 @@ import { type AskingPorts, askMembers } from './asking-members.ts'
 import { decodeIdentity, IDENTITY_FILE, type Identity } from './identity.ts'
 
 const ASK_MS = 5_000
-const WAITING = { told: 'waiting for the cluster that it is to join', logged: 'waiting for the cluster that this node is to join' }
+const WAITING = { told: 'waiting to join the cluster', logged: 'waiting to join the cluster' }
 
-/** The configuration with the numbers of its data, if it has any. */
+/** Applies the counts recorded in the node's data, if there is any. */
 export async function withNumbersOfData(files: FileReader, loaded: LoadedConfig): Promise<LoadedConfig> {
   const identity = await identityOf(files, loaded.config.dataPath)
   return identity === undefined ? loaded : withSharedNumbers(loaded, identity.settings, 'the data')
 }
 
 /**
- * The same; without data, a node that joins a cluster takes the numbers of that. It waits for a member as long as it takes. Rejects with configInvalid when the configuration has other
- * numbers, and as `linkOptions` does.
+ * Applies the counts of the node's data or, for a joining node without data, of the cluster. Waits indefinitely for a member. Rejects
+ * with configInvalid if the configured counts differ.
  */
 export async function withNumbers(ports: AskingPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
   const { config } = loaded
@@ -41,7 +41,7 @@ export async function withNumbers(ports: AskingPorts, loaded: LoadedConfig): Pro
   )
 }
 
-/** Undefined also for one that cannot be read: whoever opens the data says why. */
+/** Returns undefined if the file is missing or unreadable; `openIdentity` reports the cause later. */
 export async function identityOf(files: FileReader, dataPath: string): Promise<Identity | undefined> {
   try {
     const identity = decodeIdentity(await files.read(`${dataPath}/${IDENTITY_FILE}`))
@@ -52,7 +52,7 @@ export async function identityOf(files: FileReader, dataPath: string): Promise<I
   }
 }
 
-/** Nodes of the metadata alone do not know all of the numbers: then every member is asked. */
+/** Meta-only nodes do not know every count, so members are queried until the set is complete. */
 async function askCluster(ports: AskingPorts, config: Config): Promise<SharedNumbers> {
   const addresses = new Map(config.metaAddrs.map(({ node, address }) => [node, address]))
   const forgetSelf = (): void => {
@@ -63,7 +63,7 @@ async function askCluster(ports: AskingPorts, config: Config): Promise<SharedNum
   const isComplete = (): boolean => [...sharedNumbersOf(config).keys()].every((path) => numbers.has(path))
   return await askMembers(ports, config, WAITING, async (operator) => {
     let problem = addresses.size === 0 ? 'meta_addrs names no node but this one' : undefined
-    // Those that the others name are asked in the same round.
+    // Members discovered during the loop are queried in the same round.
     for (const node of addresses.keys()) {
       operator.setPeers(addresses)
       problem = (await askMember(new RpcAdminClient(operator.client, node, ASK_MS), numbers, addresses)) ?? problem
@@ -74,7 +74,7 @@ async function askCluster(ports: AskingPorts, config: Config): Promise<SharedNum
   })
 }
 
-/** Adds what the member says to both. Resolves with the reason when it does not answer. */
+/** Adds the member's response to `numbers` and `addresses`. Returns the error message if the query fails. */
 async function askMember(
   admin: MetaAdminClient,
   numbers: Map<string, number>,
@@ -89,7 +89,7 @@ async function askMember(
     return undefined
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    // It has answered, and is of a release that does not tell its numbers.
+    // notReady means that the member runs a release that does not report its counts.
     return error.code === ERROR_CODES.notReady ? undefined : error.message
   }
 }

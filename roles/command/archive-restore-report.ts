@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `robustmq ctl archive restore` says: what the new cluster has, and what is missing.
+// The report of `robustmq ctl archive restore`: what was restored and what is missing.
 import { describeCluster, type FoundCluster } from '#backup'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { recordText } from '#cli'
 import type { PackLoss, PacksFound, RestoredLog } from '#engine'
 
 export interface RestoreReport {
-  /** What the names of its objects begin with. */
+  /** The restored cluster's object name prefix. */
   readonly cluster: string
-  /** That have written to the archives, the chosen one among them. */
+  /** All clusters found in the archives, including the restored one. */
   readonly found: readonly string[]
   readonly snapshotAt: string | undefined
-  /** Sessions, users and the like, counted. */
+  /** Counts of sessions, users and other metadata. */
   readonly snapshot: Readonly<Record<string, unknown>> | undefined
   readonly archivedMessages: number
   readonly packs: number
   readonly packsAfterSnapshot: number
-  /** Those that were ever written to. */
+  /** Omits logs that were never written to. */
   readonly logs: readonly LogLine[]
-  /** Sentences. */
+  /** One sentence for each kind of loss. */
   readonly missing: readonly string[]
 }
 
@@ -26,9 +26,9 @@ interface LogLine {
   readonly log: number
   readonly packs: number
   readonly messages: number
-  /** When its newest archived message was stored. */
+  /** When the log's newest archived message was stored. */
   readonly archivedUntil: string | undefined
-  /** That its first new message gets. */
+  /** The offset of the first message after the restore. */
   readonly nextOffset: number
 }
 
@@ -57,7 +57,7 @@ export function reportRestore(
       ...damage,
       time === undefined
         ? 'there is no snapshot: all sessions, retained messages, users, rules, settings and Kafka topics, so anybody can connect unless the configuration forbids it'
-        : `what changed after ${time} in sessions, retained messages, users, settings, Kafka topics and groups; messages delivered since come again`,
+        : `what changed after ${time} in sessions, retained messages, users, settings, Kafka topics and groups; messages delivered since are redelivered`,
       'messages that were stored after the last pack of their log; how many is not known',
       ...unpacked,
       ...new Set(losses.map(lossText)),
@@ -89,9 +89,9 @@ function lossText(loss: PackLoss): string {
     case 'damaged':
       return `archive ${loss.archive}: ${loss.reason}`
     case 'unknown-log':
-      return `log ${loss.log} was made after the snapshot, or removed before it: its ${loss.packs} packs in archive ${loss.archive} (topics ${loss.filters.join(', ')}) are not taken`
+      return `log ${loss.log} was made after the snapshot, or removed before it: its ${loss.packs} packs in archive ${loss.archive} (topics ${loss.filters.join(', ')}) are not restored`
     case 'no-archive':
-      return `archive ${loss.archive} has no [[archive]] table: readers of its topics wait until it has one, and its packs made after the snapshot are not taken`
+      return `archive ${loss.archive} has no [[archive]] table: readers of its topics wait until it has one, and its packs made after the snapshot are not restored`
   }
 }
 

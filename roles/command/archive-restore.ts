@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq ctl archive restore`: gives an empty data directory what the archives hold of a cluster. It writes nothing to them.
+// `robustmq ctl archive restore`: rebuilds a cluster's data from its archives in an empty data directory. The archives are only read.
 import { chooseCluster, type FoundCluster, findClusters, type RestoredGroup, requireEmpty, restoreStates, snapshotPairs } from '#backup'
 import { must } from '#base/assert'
 import type { LoadedConfig } from '#base/config/load'
@@ -25,7 +25,7 @@ import { directoryOfLog } from './log-directory.ts'
 import { requireFirst, withNumbersOf } from './restore.ts'
 import { RestoredIds } from './restored-ids.ts'
 
-/** What one snapshot has, as the layers read it. */
+/** Collects the metadata and the log states of one snapshot. */
 class Survey {
   readonly meta: RestoredMeta
   readonly logs = new KnownLogs()
@@ -48,9 +48,9 @@ class Survey {
   }
 }
 
-/** All that was read before anything is written. */
+/** The result of the read phase, which completes before anything is written. */
 interface Plan {
-  /** With the numbers of groups and stripes that the old cluster had. */
+  /** The configuration with the old cluster's group and stripe counts. */
   readonly config: Config
   readonly cluster: FoundCluster<Survey>
   readonly logs: readonly RestoredLog[]
@@ -58,7 +58,10 @@ interface Plan {
   readonly report: RestoreReport
 }
 
-/** Resolves with what is to be said. Rejects with configInvalid, with conflict when there is data, with notFound when the archives have nothing, and as they do. */
+/**
+ * Returns the report to print. Rejects with configInvalid, with conflict if data_path has data, with notFound if the archives are
+ * empty, or with an archive's error.
+ */
 export async function restoreFromArchives(
   order: ArchiveRestoreOrder,
   loaded: LoadedConfig,
@@ -67,7 +70,7 @@ export async function restoreFromArchives(
 ): Promise<string> {
   const { config } = loaded
   if (config.archive.length === 0 || !config.roles.includes('engine')) {
-    const text = 'give the configuration of the node that is to be, with its [[archive]] tables and the role engine'
+    const text = 'pass the configuration of the new node, with its [[archive]] tables and the role engine'
     throw new PlatformError(ERROR_CODES.configInvalid, text)
   }
   if (!order.isCheck) requireFirst(config)
@@ -118,7 +121,7 @@ async function readPlan(archives: readonly Archive[], wanted: string | undefined
   return { config, cluster, logs, groups, report: reportRestore(clusters, cluster, logs, found) }
 }
 
-/** Packs do not say how many stripes there were, and with another number their topics would be looked for in other logs. */
+/** Packs do not record the stripe count, and a different count would map topics to the wrong logs. It must therefore be configured. */
 function withoutSnapshot({ owner, damage }: FoundCluster<Survey>, { config, settings }: LoadedConfig): Config {
   if (settings.get(SHARED_NUMBERS.stripes)?.source.kind !== 'default') return config
   const advice = `to restore its messages alone, without sessions, users and settings, set ${SHARED_NUMBERS.stripes} to what it had`

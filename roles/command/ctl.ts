@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connects a command of the operator with the nodes that the configuration names.
+// Connects `robustmq ctl cluster` to the configured nodes.
 import { formatJoinToken } from '#base/config/join-token'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -11,7 +11,7 @@ import { createOperatorClient, drawJoinToken } from '#server'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 
-/** Whether it was done. Rejects with configInvalid, also for certificates that cannot be used. */
+/** Returns whether the command succeeded. Rejects with configInvalid for an unusable configuration or certificate. */
 export async function runOperatorCommand(command: CtlCommand, config: Config, output: CtlOutput): Promise<boolean> {
   const { via } = command.options
   const configured = new Map(config.metaAddrs.map(({ node, address }) => [node, address]))

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes the hash of a password for the configuration. The password comes by standard input, so that it is in no command line and no history.
+// `robustmq --hash-password`. The password is read from standard input, which keeps it out of process lists and shell history.
 import { formatStoredPassword, hashForScram, hashWithScrypt, ITERATIONS_DEFAULT, SALT_BYTES } from '#base/password'
 import { CryptoRandom, NodeHashing } from '#runtime'
 import type { PasswordForm } from '../arguments.ts'
 
-/** The password in a file or pipe: all of it, but for the end of the line. */
+/** Reads the whole input, without its trailing newline. */
 export async function readPassword(input: AsyncIterable<Buffer>): Promise<Buffer> {
   const chunks: Buffer[] = []
   for await (const chunk of input) chunks.push(chunk)
   return withoutLineEnd(Buffer.concat(chunks))
 }
 
-/** The key of [[security.users]] and its value. */
+/** Returns the `password_hash` line for [[security.users]]. */
 export async function hashPassword(form: PasswordForm, password: Buffer): Promise<string> {
   const hashing = new NodeHashing(1)
   const salt = new CryptoRandom().bytes(SALT_BYTES)
@@ -22,7 +22,6 @@ export async function hashPassword(form: PasswordForm, password: Buffer): Promis
   return `password_hash = "${formatStoredPassword(stored)}"\n`
 }
 
-/** The end of the line is that of the terminal or of echo. */
 function withoutLineEnd(bytes: Buffer): Buffer {
   const text = bytes.toString('latin1')
   return bytes.subarray(0, text.length - (/\r?\n$/.exec(text)?.[0].length ?? 0))

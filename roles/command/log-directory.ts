@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the Raft log of a message log lies, for commands that lay out a data directory.
+// Maps a message log to the directory of its Raft log, for commands that build a data directory.
 import type { LogKind } from '#engine'
 import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
 import { directoryOf } from '../wiring/independent-groups.ts'

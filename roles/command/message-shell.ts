@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `robustmq pub`, `sub` and `bench` need of the process.
+// Gives `robustmq pub`, `sub` and `bench` access to the terminal, files and network.
 import type { BenchShell } from '#cli'
 import { CryptoRandom, NodeClock, NodeFileReader, openSocket } from '#runtime'
 import { openMqtt } from './mqtt-client.ts'
 import { askPassword } from './typed-password.ts'
 
-/** Of MQTT; brokers take less. */
+/** The protocol's maximum; brokers usually accept less. */
 const PACKET_BYTES_MAX = 268_435_455
 
-/** Of the process, what is needed here. */
 interface MessageProcess {
   readonly stdin: NodeJS.ReadStream
   readonly stdout: NodeJS.WriteStream

@@ -18,7 +18,7 @@ export class MqttAuthentication {
     this.#connection = connection
   }
 
-  /** What the next CONNECT says of it: each begins an exchange of its own. */
+  /** Starts a new exchange and returns its CONNECT properties. */
   begin(): { readonly authenticationMethod?: string; readonly authenticationData?: Buffer } {
     const { authentication, username = '', password = '' } = this.#connection
     if (authentication === undefined) return {}
@@ -30,7 +30,7 @@ export class MqttAuthentication {
     return { authenticationMethod: method, authenticationData: this.#scram.first() }
   }
 
-  /** `refused` is called when the broker cannot prove who it is. */
+  /** Handles the client's AUTH packets. Calls `refused` if the broker's SCRAM signature is wrong. */
   follow(client: MqttClient, refused: (reason: string) => void): void {
     const { authentication } = this.#connection
     if (authentication === undefined) return
@@ -40,7 +40,7 @@ export class MqttAuthentication {
     client.handleAuth = ({ properties }, done) => {
       const answer = this.#scram?.answer(properties?.authenticationData ?? Buffer.alloc(0))
       if (answer === undefined) {
-        done(new Error(`the broker asks for more than --auth-data, and this command knows only SCRAM`))
+        done(new Error(`the broker sent an authentication challenge, which is only supported for SCRAM`))
         return
       }
       answer.then(
@@ -53,7 +53,7 @@ export class MqttAuthentication {
     }
     client.on('connect', ({ properties }: IConnackPacket) => {
       if (this.#scram?.isProven(properties?.authenticationData ?? Buffer.alloc(0)) === false)
-        refused('the broker does not know the password: it may be another one than it says')
+        refused('the SCRAM server signature is invalid: the broker may be an impostor')
     })
   }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The client of `robustmq pub` and `robustmq sub`, on the package mqtt. Only these commands load it.
+// Adapts the `mqtt` package for `robustmq pub` and `robustmq sub`. Loaded only by these commands.
 import { type MqttClient as Client, connect, type ErrorWithReasonCode, type IClientOptions, type IPublishPacket } from 'mqtt'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -22,21 +22,21 @@ export async function openMqtt(connection: Connection, events: MqttEvents): Prom
 class OpenClient implements MqttClient {
   readonly #client: Client
   readonly #connection: Connection
-  /** Rejects when the connection is lost for good. */
+  /** Rejects when the connection is permanently lost. */
   readonly #gone: Promise<never>
-  /** The last message that came: when this resolves, it is acknowledged. */
+  /** Resolves once the most recent message has been handled and acknowledged. */
   #taking: Promise<void> = Promise.resolve()
   #isConnected = false
   #wasLost = false
   #isClosing = false
-  /** What the broker said last. */
+  /** The reason in the broker's last DISCONNECT. */
   #reason = ''
 
   constructor(client: Client, connection: Connection, events: MqttEvents, authentication: MqttAuthentication) {
     this.#client = client
     this.#connection = connection
     client.handleMessage = (packet, done) => {
-      // The package goes on without an acknowledgement when it is given an error.
+      // Passing an error makes the package skip the acknowledgement.
       this.#taking = events.received(messageOf(packet)).then((isTaken) => done(isTaken ? undefined : NOT_TAKEN))
     }
     this.#gone = new Promise((_, reject) => {
@@ -60,16 +60,16 @@ class OpenClient implements MqttClient {
         if (this.#isClosing) return
         const reason = this.#reason || `the connection to ${connection.url} is lost`
         this.#reason = ''
-        if (!this.#isConnected) end(new PlatformError(ERROR_CODES.unreachable, `${connection.url} does not answer as an MQTT broker does`))
+        if (!this.#isConnected) end(new PlatformError(ERROR_CODES.unreachable, `${connection.url} closed the connection without a CONNACK`))
         else if (!connection.isKept) end(new PlatformError(ERROR_CODES.unreachable, reason))
         else if (this.#isLostAnew()) events.lost(reason)
       })
     })
-    // Those who wait for it are told; nobody may.
+    // Avoids an unhandled rejection when no operation is pending.
     this.#gone.catch(() => undefined)
   }
 
-  /** Attempts to connect again close, too. */
+  /** Failed reconnects also emit 'close'; only the first loss is reported. */
   #isLostAnew(): boolean {
     const isNew = !this.#wasLost
     this.#wasLost = true
@@ -122,7 +122,7 @@ class OpenClient implements MqttClient {
     } catch (error) {
       if (isPlatformError(error)) throw error
       const { code, message } = error as ErrorWithReasonCode
-      // The package tells this before the event that says why.
+      // The package rejects before it emits the event that carries the reason.
       if (message === 'Connection closed' && !this.#connection.isKept) await this.#gone
       throw new PlatformError(ERROR_CODES.notPermitted, `${problem}: ${typeof code === 'number' ? reasonText(code) : message}`)
     }
@@ -132,7 +132,7 @@ class OpenClient implements MqttClient {
     const { url, username, password } = this.#connection
     const { code } = error as { readonly code?: string | number }
     if (typeof code === 'number') {
-      // It is asked for at a terminal only.
+      // The password prompt only appears on a terminal.
       const advice = username !== undefined && password === undefined ? '; no password was given: -P PASSWORD' : ''
       return new PlatformError(ERROR_CODES.notPermitted, `${url} refuses the connection: ${reasonText(code)}${advice}`)
     }
@@ -157,7 +157,7 @@ function optionsOf(
     protocolVersion: version,
     ...(version === 3 && { protocolId: 'MQIsdp' }),
     ...(clientId !== undefined && { clientId }),
-    // An exchange has them instead.
+    // With SCRAM, the credentials are not sent in CONNECT.
     ...(username !== undefined && !isExchange && { username }),
     ...(password !== undefined && !isExchange && { password }),
     clean: isClean,
@@ -230,38 +230,38 @@ function grouped(pairs: MessageProperties['userProperties']): Record<string, str
   return Object.fromEntries(groups)
 }
 
-/** Answers of brokers that people meet, in MQTT 3.1.1 and 5. */
+/** Common return codes of MQTT 3.1.1 and reason codes of MQTT 5. */
 const REASONS: ReadonlyMap<number, string> = new Map([
-  [1, 'it does not speak this version of MQTT: try -V 3.1.1'],
-  [2, 'it does not accept the client id'],
+  [1, 'unsupported protocol version: try -V 3.1.1'],
+  [2, 'client id rejected'],
   [4, 'wrong user name or password'],
-  [5, 'it needs a user name and password, or this client may not connect'],
-  [128, 'it gives no reason'],
+  [5, 'not authorized: check the user name and password'],
+  [128, 'unspecified error'],
   [130, 'protocol error'],
-  [132, 'it does not speak this version of MQTT: try -V 3.1.1'],
-  [133, 'it does not accept the client id'],
+  [132, 'unsupported protocol version: try -V 3.1.1'],
+  [133, 'client id rejected'],
   [134, 'wrong user name or password'],
   [135, 'not authorized'],
-  [140, 'it does not know this method of authentication'],
-  [136, 'it is not available'],
-  [137, 'it is busy'],
+  [140, 'unsupported authentication method'],
+  [136, 'server unavailable'],
+  [137, 'server busy'],
   [138, 'this client is banned'],
-  [139, 'it is shutting down'],
-  [141, 'it has heard nothing for too long'],
+  [139, 'server shutting down'],
+  [141, 'keep alive timeout'],
   [142, 'another client with the same id has connected'],
   [143, 'the filter is not valid'],
   [144, 'the topic is not valid'],
-  [148, 'the topic alias is higher than it accepts'],
+  [148, 'the topic alias exceeds the maximum'],
   [149, 'the packet is too large'],
   [151, 'a quota is exceeded'],
   [152, 'an operator has disconnected this client'],
-  [153, 'the payload is not in the format that was told'],
+  [153, 'invalid payload format'],
 ])
 
-/** What a broker answers that is about to serve, or to stop. */
+/** Reason codes of a broker that is starting, busy or stopping. */
 const PASSING: ReadonlySet<unknown> = new Set([3, 136, 137, 139])
 
-/** Whether another attempt to connect can do better: codes of the system are texts. */
+/** System errors, whose codes are strings, are always retriable. */
 function isPassing(error: Error): boolean {
   const { code } = error as { readonly code?: unknown }
   return typeof code === 'string' || PASSING.has(code)
@@ -270,9 +270,8 @@ function isPassing(error: Error): boolean {
 const reasonText = (code: number): string => REASONS.get(code) ?? `reason code ${code}`
 
 function systemText(code: string, { message }: Error): string {
-  if (code === 'ECONNREFUSED') return 'nothing answers there; is the broker running?'
-  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'the host is not known'
-  if (/CERT|SIGNATURE|ALTNAME|ERR_TLS/.test(code))
-    return `its certificate is not accepted (${code}): --cafile names a file of its authority`
-  return code === '' ? `what answers there does not speak MQTT (${message})` : `${code} ${message}`
+  if (code === 'ECONNREFUSED') return 'connection refused; is the broker running?'
+  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'unknown host'
+  if (/CERT|SIGNATURE|ALTNAME|ERR_TLS/.test(code)) return `its certificate is not accepted (${code}): pass the CA certificate with --cafile`
+  return code === '' ? `the server does not speak MQTT (${message})` : `${code} ${message}`
 }

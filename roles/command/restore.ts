@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq restore`: gives an empty data directory what a backup holds. Resolves with what is to be said.
+// `robustmq restore`: restores a backup into an empty data directory, or only verifies it.
 
 import { type BackupHead, beginGroups, contentsOf, restoreBackup } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
@@ -23,7 +23,10 @@ export async function checkBackup(file: string): Promise<string> {
   return shown(await contentsOf(readChunks(file)))
 }
 
-/** Rejects with configInvalid for a configuration with which the data could not be used, with diskFull, and as `restoreBackup` does. */
+/**
+ * Returns the report to print. Rejects with configInvalid if the configuration does not match the backup, with diskFull, or with an
+ * error of `restoreBackup`.
+ */
 export async function restoreNode(file: string, loaded: LoadedConfig, crash: (reason: Error) => void): Promise<string> {
   const { config } = loaded
   const { dataPath } = config
@@ -82,7 +85,7 @@ export async function restoreInto(
 
 const shown = (contents: unknown): string => recordText(contents, new NodeClock().realtime())
 
-/** The other nodes of a cluster begin empty and join: with the first one they would have a history of their own. */
+/** A restore must target a sole founder. Other founders would start empty, with a Raft history that conflicts with the restored one. */
 export function requireFirst({ metaAddrs, nodeId, join }: Config): void {
   const others = metaAddrs.map(({ node }) => node).filter((node) => node !== nodeId)
   if (!join && others.length === 0) return

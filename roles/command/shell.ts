@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the operator's commands need of the outside: the terminal, the file of logins, and a node's own configuration.
+// Implements the `Shell` of `robustmq ctl`: terminal, HTTP, saved logins and the local node's credentials.
 
 import { onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
@@ -12,7 +12,7 @@ import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendH
 import type { ConfigOptions } from '../arguments.ts'
 import { askPassword } from './typed-password.ts'
 
-/** Of the process, what is needed here. */
+/** The environment and standard streams of the process. */
 export interface Terminal {
   readonly environment: Readonly<Record<string, string | undefined>>
   readonly input: NodeJS.ReadStream
@@ -20,7 +20,7 @@ export interface Terminal {
   readonly errors: NodeJS.WriteStream
 }
 
-/** `load` ends the process when the configuration is wrong. */
+/** `load` exits the process if the configuration is invalid. */
 export function openShell({ environment, input, output, errors }: Terminal, load: (options: ConfigOptions) => Config): Shell {
   const logins = new PrivateFile(environment, 'login.json')
   const lines = new InputLines(input)
@@ -29,7 +29,7 @@ export function openShell({ environment, input, output, errors }: Terminal, load
   return {
     environment,
     clock: new NodeClock(),
-    // A terminal that has no size says 0: in containers, for example.
+    // A terminal without a size, as in some containers, reports 0 columns.
     columns: (output.isTTY && output.columns) || undefined,
     out: (text) => void output.write(text),
     err: (text) => void errors.write(text),
@@ -61,7 +61,7 @@ async function nodeOf({ httpHost, httpPort, dataPath, roles, admin }: Config): P
   const url = `${admin.tls ? 'https' : 'http'}://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
   const directory = onlyServesClients(roles) ? `${dataPath}/broker` : dataPath
   const { text: token, problem } = await readCredential(`${directory}/${ADMIN_TOKEN_FILE}`)
-  // A shell often lacks the node's variables, and then the token alone must do.
+  // The operator's shell often lacks the node's environment variables, so secret references are not resolved.
   const configured = hasReference(admin.password) ? '' : admin.password
   const password = configured || (await readCredential(`${directory}/${ADMIN_PASSWORD_FILE}`)).text
   return { url, token, password, problem: problem ?? `The node at ${url} does not use the data in ${dataPath}` }
@@ -76,10 +76,10 @@ async function readCredential(path: string): Promise<{ readonly text?: string; r
   }
 }
 
-/** Further questions read on where the last one ended. */
+/** Leaves the stream open for the next prompt. */
 const chunksOf = (input: NodeJS.ReadStream): AsyncIterator<Buffer> => input.iterator({ destroyOnReturn: false }) as AsyncIterator<Buffer>
 
-/** Passwords in a pipe: one on each line. */
+/** Reads piped passwords, one per line. */
 class InputLines {
   readonly #input: NodeJS.ReadStream
   #lines: string[] | undefined

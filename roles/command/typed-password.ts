@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A password typed at a terminal, which shows nothing of it. A new one is asked for twice, as nobody sees a slip.
+// Prompts for a password without echoing it. A new password must be typed twice.
 
-/** Of a terminal's input, what is needed here. */
 export interface TerminalInput extends AsyncIterable<Buffer> {
   setRawMode(isRaw: boolean): unknown
 }
@@ -17,7 +16,7 @@ export interface PasswordQuestion {
   readonly isNew: boolean
 }
 
-/** Undefined when it was given up, or the two differ. */
+/** Returns undefined if the user cancels or the two entries differ. */
 export async function askPassword(
   input: TerminalInput,
   write: (text: string) => void,
@@ -48,7 +47,7 @@ export async function askPassword(
   }
 }
 
-/** A character of UTF-8 is its first byte and those after it that begin with the bits 10. */
+/** Removes the last UTF-8 character, including its continuation bytes. */
 function withoutLast(line: readonly number[]): number[] {
   const last = line.findLastIndex((byte) => (byte & 0xc0) !== 0x80)
   return line.slice(0, Math.max(last, 0))
@@ -56,6 +55,6 @@ function withoutLast(line: readonly number[]): number[] {
 
 function sameOf([first, second]: readonly Buffer[], write: (text: string) => void): Buffer | undefined {
   if (first !== undefined && second !== undefined && first.equals(second)) return first
-  write('the two are not the same\n')
+  write('the passwords do not match\n')
   return undefined
 }

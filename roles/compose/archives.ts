@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The archives of a node, as its engine is given them.
+// Builds the engine's archive options.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Disk } from '#base/port/disk'
@@ -9,12 +9,12 @@ import type { ArchiveOptions } from '#engine'
 import type { MetaService } from '#meta'
 import type { ConfiguredArchives } from '#storage'
 
-/** What the configuration names; the simulator has its own. */
+/** The configured archives, which the simulator replaces. */
 export type NodeArchives = Archives & Component & Pick<ConfiguredArchives, 'describe' | 'problemOf'>
 
 export interface ArchiveParts {
   readonly archives: NodeArchives
-  /** It refuses when it is full, where that of the logs waits. */
+  /** Fails writes when the disk is full, unlike the logs' disk, which waits for space. */
   readonly cacheDisk: Disk
   readonly random: Random
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a lost cluster can be made from again: backups, and snapshots in archives. With them, what operators see of the archives.
+// Composes disaster recovery: backups, metadata snapshots in archives, and the archive routes of the admin API.
 import { type ArchivesOfNode, archiveRoutes, reportArchiveAlarms, Snapshots } from '#backup'
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
@@ -20,7 +20,10 @@ export interface BackupParts {
   readonly routes: readonly ApiRoute[]
 }
 
-/** Any node answers the routes. One that keeps records has the metadata and the tables of all logs, and writes snapshots while it leads log 0. */
+/**
+ * Every node serves the archive routes. An engine holds the metadata and the tables of all logs, and writes snapshots while it leads
+ * log 0.
+ */
 export function composeBackups(
   ports: Ports,
   config: Config,
@@ -68,7 +71,7 @@ export function composeBackups(
   }
 }
 
-/** The logs come last: then they end behind every cursor, committed offset and retained message of the metadata. */
+/** The logs are read last, so that they extend past every cursor, committed offset and retained message in the metadata. */
 async function* pairsOf({ kv }: Ports, host: RaftHost): AsyncGenerator<readonly KvPair[], void> {
   yield* metaPairs(kv, GROUP, (from, to) => host.catchUp((id) => id >= from && id < to))
   const logs = host.groups().flatMap(({ id }) => (id >= GROUP.log ? [id - GROUP.log] : []))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs of a node, the stored ones each with its Raft group.
+// Composes the log engine, with a Raft group for each durable log.
 import { hasDurableLogs } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
@@ -24,25 +24,25 @@ const segmentStore = (host: RaftHost, segments: LogStore): SegmentStore => ({
   beginFile: async () => segments.beginFile?.(),
 })
 
-/** Of a node that keeps no records. */
+/** The segment store of a node without durable logs. */
 const NO_FILES: SegmentStore = {
   pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }),
   reclaim: async () => {},
 }
 
-/** How the logs of a node are shared with others. */
+/** What the engine needs to replicate its logs in a cluster. */
 export interface SharedLogs {
-  /** The nodes that new groups begin on, the same for each of them. */
+  /** The initial members of new groups. The list must be identical on every founder. */
   readonly founders: readonly number[]
   readonly options: EngineClusterOptions
-  /** Those of the stripes are added to it. */
+  /** `composeEngine` appends the stripes' groups to this list. */
   readonly groups: RaftGroup[]
-  /** What other nodes have of damaged entries. */
+  /** Fetches intact copies of corrupt entries from other nodes. */
   readonly copies?: EntryCopies | undefined
   readonly reserve?: DiskReserve | undefined
 }
 
-/** The first of the nodes vote in a stripe, and each stripe counts from another one. */
+/** Rotates the founders by the log number, so that the stripes' voters are spread over all nodes. */
 function stripeMembers(
   founders: readonly number[],
   log: number,
@@ -52,7 +52,7 @@ function stripeMembers(
   return { voters: inTurn.slice(0, STRIPE_REPLICAS), learners: inTurn.slice(STRIPE_REPLICAS) }
 }
 
-/** Meta is anything that keeps retained values and the catalogue of logs: the simulator judges the engine alone. */
+/** `meta` only has to provide retained messages and the log catalogue, so the simulator can test the engine on its own. */
 export function composeEngine(
   ports: Ports,
   config: Config,
@@ -95,7 +95,7 @@ export function composeEngine(
   const files = keepsRecords ? segmentStore(host, segments) : NO_FILES
   const engine = new EngineService(ports, options, meta, files, groups, shared?.options)
   for (const { id, storage, machine } of engine.machines()) {
-    // What is only in memory belongs to the node that took it.
+    // In-memory logs are local and not replicated.
     if (storage === 'memory') {
       const proposer = new MemoryProposer(machine, ports.crash, ports.clock.lone)
       engine.connect(id, proposer)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node that is one of several.
+// Composes a node that is a member of a cluster.
 import type { Alarms } from '#base/alarms'
 import { hasLogs, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
@@ -41,31 +41,30 @@ import { administered, composeMeta, dropLog, keptLog, membersOf } from './meta.t
 import { composePlacement, type PlacedGroups, type Placement } from './placement.ts'
 import { composeTrust } from './trust.ts'
 
-/** A member that is asked who belongs to the cluster has so long to answer. */
+/** Deadline of a status or membership query to another node. */
 const STANDING_MS = 5_000
 
-/** How a node meets the others of its cluster. */
+/** The node's connections to the rest of its cluster. */
 export interface ClusterParts {
-  /** Serves what other nodes call. Starts before what it serves. */
+  /** Serves RPCs from other nodes. Starts before the services registered on it. */
   readonly server: Component & RpcServer
   readonly transport: PeerTransport
-  /** Calls what other nodes serve. */
   readonly client: RpcClient
-  /** Lets new nodes in that have a join token; absent where nobody has one. */
+  /** Redeems the join tokens of new nodes. Absent if tokens are not supported. */
   readonly joins?: Pick<JoinOffice, 'open'>
   /** The relay of each peer that is not reached directly. */
   readonly relays?: () => ReadonlyMap<number, number>
-  /** Larger at every start of this node. */
+  /** Increases with every start of this node. */
   readonly bootEpoch: number
-  /** Keeps the addresses of the members. Without one a node that starts knows those of its configuration. */
+  /** Persists the members' addresses. Without it, a starting node knows only the configured ones. */
   readonly book?: AddressBook
   /** Absent where peers connect without a handshake. */
   readonly guard?: DiskGuard
-  /** There when other processes serve the clients of this node. */
+  /** Set if worker processes serve this node's clients. */
   readonly workers?: { readonly isAlone: boolean; component(bury: (node: number) => Promise<void>): Component }
-  /** There when this process serves the clients of another one. `isAlone`: all others end with it, so that clients have nobody to go to. */
+  /** Set if this process is a worker. `isAlone` means that the whole cluster is stopping, so clients cannot move to another node. */
   readonly worker?: { readonly isAlone: boolean }
-  /** In place of the bounds of consensus and its log that production has: the simulator reaches small ones in a short run. */
+  /** Overrides Raft and WAL limits, so that short simulator runs can reach them. */
   readonly bounds?: {
     readonly host: Partial<RaftHostLimits>
     readonly wal: Omit<FileLogOptions, 'directory'>
@@ -73,15 +72,14 @@ export interface ClusterParts {
   }
 }
 
-/** Where a node keeps records. */
 interface MemberStores extends ArchiveParts {
   readonly segments: LogStore
   readonly copies: EntryCopies | undefined
-  /** Undefined on a node that keeps no records. */
+  /** Undefined on a node without durable logs. */
   readonly reserve: DiskReserve | undefined
 }
 
-/** A node that shares its groups with others. Without the roles of engine and broker it has the metadata alone; without that of an engine it keeps no records. */
+/** Returns a member's components in start order. A meta-only node has no message logs, and a broker-only node keeps them in memory. */
 export function composeMember(
   given: Ports,
   config: Config,
@@ -127,7 +125,7 @@ export function composeMember(
   const placed = { ...all, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
   const placement: Placement = composePlacement(ports, config, service, standing, alarms, placed, worker !== undefined)
   serveMembership(server, config, view, service, placed, placement)
-  // It goes on while the host waits for others.
+  // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, standing })
   const shown = viewOf(view, host, messaging.connections)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
@@ -171,11 +169,11 @@ const sideOf = (
   isAlone: () => (worker ?? workers)?.isAlone === true,
 })
 
-/** How many nodes are to vote in a log. */
+/** A log's target number of voters. */
 const votesOf = (log: number, engine: EngineService | undefined, replicas: ReplicaCounts): number =>
   engine?.partitions.replicasOf(log) ?? replicas.ofLog(engine?.describe(log) ?? {})
 
-/** What the logs are told of the lives of brokers. */
+/** Gives the logs the brokers' incarnations, for fencing. */
 const livesOf = (service: MetaService, standing: Controller): BrokerLives => ({
   areFencedInLogs: () => service.knowsLogFences,
   own: () => standing.life.bootEpoch,
@@ -183,14 +181,14 @@ const livesOf = (service: MetaService, standing: Controller): BrokerLives => ({
   follow: (fenced) => standing.follow({ fenced, cutOff: () => undefined }),
 })
 
-/** What the logs know of their replicas. */
+/** Reads and sets whether each replica of a log is full or partial. */
 const holdingsOf = (service: MetaService, engine: EngineService | undefined): ReplicaHoldings => ({
   areKnown: () => service.knowsPartialReplicas,
   of: (group, node) => engine?.holdingOf(group - GROUP.log, node) ?? 'whole',
   set: async (group, node, holding) => engine?.setHolding(group - GROUP.log, node, holding),
 })
 
-/** What operators and other nodes ask about the metadata and the members. */
+/** Registers the key-value and membership RPC services. */
 function serveMembership(
   server: RpcServer,
   config: Config,
@@ -210,14 +208,14 @@ function serveMembership(
   server.register(ADMIN_SERVICE, membership.rpcService())
 }
 
-/** Of a node that has the metadata alone. */
+/** A meta-only node runs only a scrubber in place of the messaging components. */
 const withoutLogs = (ports: Ports, { engine }: Config, host: RaftHost): MessagingParts => ({
   components: [new NodeScrubber(ports, scrubbedPlaces(host, GROUP.log), engine.scrubRate)],
   routes: [],
   connections: () => 0,
 })
 
-/** A worker has ended: others close its sessions at once, and no group counts on it. */
+/** Fences a dead worker, so that its sessions are released immediately, and removes it from all groups. */
 async function bury(node: number, standing: Controller, placement: Placement): Promise<void> {
   await standing.end(node)
   await placement.dismiss(node)
@@ -239,10 +237,10 @@ function watchRemoval(
   })
 }
 
-/** Is stopped first: whoever publishes meanwhile waits for nobody who is about to go. */
+/** Stops early and transfers the node's leaderships, so that publishers do not wait for an election. */
 const handingOver = (host: RaftHost): Component => ({ name: 'hand-over', start: async () => {}, stop: () => host.handOver() })
 
-/** The part that knows which brokers live. */
+/** Composes the controller, which tracks broker liveness. */
 function composeController(
   ports: Ports,
   config: Config,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs and the clients of a node with the broker or engine role.
+// Composes the broker, protocols, connectors and searches of a node with the broker or engine role.
 
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
@@ -47,7 +47,7 @@ export function composeMessaging(
   const searches = new Searches(ports, engine, decodeMessageProperties)
   const broker = new Broker({ ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.side }, config, protocols)
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
-  // Shared groups are known when the broker has started, and what they are owed with them.
+  // Retention holds are collected only after the broker has started, because it must first load the shared subscriptions.
   const claims: Component = {
     name: 'claims',
     start: async () =>
@@ -60,7 +60,7 @@ export function composeMessaging(
   const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
     (topics) => engine.setTopicLimits(topicLimits(topics)),
     (topics) => engine.archives?.setTopics(topics),
-    // Before the broker, which places its topics anew.
+    // Replica counts are updated first, because the broker then places its topics again.
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
   ])
@@ -88,7 +88,7 @@ export function composeMessaging(
   }
 }
 
-/** What the admin port shows of the node. */
+/** Adds the Raft groups and the connection count to the admin server's view of the node. */
 export const viewOf = (view: NodeView, host: RaftHost, connections: () => number): AdminView => ({
   ...view,
   raftGroups: () => host.groups().map(raftGroupReport),

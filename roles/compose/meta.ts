@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The metadata of a node, and its groups as an operator sees them.
+// Composes the metadata service and its Raft groups, and adapts groups for the membership RPCs.
 import { must } from '#base/assert'
 import { onlyServesClients } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
@@ -10,7 +10,7 @@ import { type AdministeredGroup, AppliedSignal, createMetaMachine, type KeptGrou
 import type { RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 
-/** `voters`: the nodes that new groups begin on; this one alone when there are none. */
+/** `voters` are the initial voters of new groups; the default is this node alone. */
 export function composeMeta(
   ports: Ports,
   config: Config,
@@ -45,7 +45,7 @@ interface SignalledGroup {
   readonly signal: AppliedSignal
 }
 
-/** Learners, and those on their way out, included. */
+/** Includes learners and the outgoing voters of a joint configuration. */
 export function membersOf(group: RaftGroup): readonly number[] {
   const { voters, learners, outgoing } = group.status().conf
   return [...new Set([...voters, ...learners, ...outgoing])]
@@ -65,17 +65,17 @@ export const administered = (group: RaftGroup): AdministeredGroup => ({
   transferLeadership: (to) => group.transferLeadership(to),
 })
 
-/** The group of a log, in which so many members are to vote. `isWhole`: whether a member has all records. */
+/** Adapts a log's group. `votesMax` is its target number of voters. */
 export function keptLog(group: RaftGroup, votesMax: number, isWhole: (node: number) => boolean): KeptGroup {
   const { id, status, transferLeadership } = administered(group)
   const partial = (): readonly number[] => membersOf(group).filter((node) => !isWhole(node))
   return { id, status: () => ({ ...status(), votesMax, partial: partial() }), transferLeadership }
 }
 
-/** Takes a log out of the catalogue, whoever has it. */
+/** Removes a log from the catalogue, which needs no quorum of the log itself. */
 export async function dropLog(service: Pick<MetaService, 'logs' | 'removeLog'>, group: number): Promise<void> {
   const { logs } = await service.logs()
   const log = logs.find(({ id }) => GROUP.log + id === group)
-  if (log === undefined) throw new PlatformError(ERROR_CODES.invalid, `group ${group} is no log that came later, and can't be given up`)
+  if (log === undefined) throw new PlatformError(ERROR_CODES.invalid, `group ${group} is not a dedicated log and cannot be discarded`)
   await service.removeLog(log)
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which components make up a node, in the order of their start. The files of this folder name every part and decide nothing; the simulator composes the same.
+// Lists a node's components in start order. This folder contains only wiring, which production and the simulator share.
 import { Alarms } from '#base/alarms'
 import { hasDurableLogs, hasLogs } from '#base/broker-node'
 import type { Component } from '#base/component'
@@ -23,14 +23,14 @@ import { composeMeta } from './meta.ts'
 /** Directory of the write-ahead log below the data path. */
 export const WAL_DIRECTORY = 'wal'
 
-/** The write-ahead log has at least so many files when it is reclaimed: what is given back is whole files. */
+/** Space is reclaimed in whole files, so a full write-ahead log must span at least this many. */
 const WAL_FILES = 4
 const WAL_FILE_BYTES_MAX = 64 * 1024 * 1024
 
 /** Directory of the logs of type segment. */
 export const SEGMENT_DIRECTORY = 'segments'
 
-/** `cluster` is there when the configuration names other nodes. */
+/** `cluster` is undefined for a standalone node without workers. */
 export function composeNode(
   given: Ports,
   config: Config,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which node has which group, and who leads it.
+// Composes replica placement and leader balancing.
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -10,25 +10,25 @@ import { BrokerNodes, LogReadiness, type MetaService, NodeDuties, StripeBootstra
 import { type GroupMembers, LeaderSpread, MemberMatch, type RaftGroup, type ReplicaHoldings } from '#raft'
 
 export interface PlacedGroups {
-  /** Of the metadata: the first one is that which all others follow. */
+  /** The metadata groups. The first is the root group, whose membership all others follow. */
   readonly meta: readonly RaftGroup[]
-  /** The logs that every cluster has from the beginning. */
+  /** The shared logs, created with the cluster. */
   readonly stripes: readonly RaftGroup[]
-  /** The groups as another node sees them. */
+  /** Queries another node's view of its groups. */
   readonly statusOf: (node: number) => ReturnType<MetaAdminClient['status']>
-  /** Those of now. */
+  /** The groups of all current logs. */
   readonly logs: () => readonly RaftGroup[]
-  /** How many nodes are to vote in a log. */
+  /** A log's target number of voters. */
   readonly votesMax: (group: number) => number
   readonly holdings: ReplicaHoldings
-  /** Shorter in the simulator than in production. */
+  /** Overrides the delay before a surplus replica is demoted, for the simulator. */
   readonly spareAfterMs?: number | undefined
 }
 
 export interface Placement {
-  /** They do their work whether the node serves or not. */
+  /** Components that must run before the node is ready. */
   readonly early: readonly Component[]
-  /** They need the metadata. */
+  /** Components that start after the metadata service. */
   readonly late: readonly Component[]
   readonly nodes: Pick<MetaAdminClient, 'admitBroker' | 'drain'>
   /** The engines that may vote in a new log, and the other nodes that follow it. */
@@ -39,9 +39,9 @@ export interface Placement {
   readonly engineShortage: () => string | undefined
   /** Engines whose disks are nearly full. */
   readonly fullNodes: () => readonly number[]
-  /** Lets go of a node without data that has ended. */
+  /** Removes a broker-only node that has exited. */
   readonly dismiss: (node: number) => Promise<void>
-  /** This node, which has no data, has taken leave of the others. */
+  /** True once this broker-only node has announced that it is leaving. */
   readonly isLeaving: () => boolean
 }
 

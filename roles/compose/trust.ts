@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connects the checks on peers, join tokens and disk identities, with the metadata.
+// Connects peer verification (join tokens and disk identities) to the metadata service.
 import type { Component } from '#base/component'
 import type { Ports } from '#base/port/ports'
 import type { RpcServer } from '#contract/client/cluster/rpc'

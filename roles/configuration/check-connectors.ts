@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Looks into the [[connector]] tables of a configuration. What they may hold follows from their types, which only the connectors know.
+// Validates the [[connector]] tables. Their keys depend on the connector type, which the configuration schema does not know.
 import type { LoadedConfig } from '#base/config/load'
 import { formatSource } from '#base/config/problem'
 import { rowPath } from '#base/config/schema'
 import { sourceInTable } from '#base/config/setting'
 import { checkTable } from '#connector'
 
-/** All that is wrong, a line for each mistake. */
+/** Returns one message per error. */
 export async function checkConnectors(
   { config, settings }: LoadedConfig,
   environment: Readonly<Record<string, string | undefined>>,

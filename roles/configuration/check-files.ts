@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a start would find wrong with the files that a configuration names. Opens nothing and changes nothing, so that it can be asked beside a node that runs.
+// `robustmq --check`: validates the files that a configuration refers to. It only reads, so it is safe beside a running node.
 import { adminTlsOf, type KeyPairFiles, listenersOf, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -10,7 +10,7 @@ import { NodeSources, prepareIdentities } from '#runtime'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { acceptIdentity, IDENTITY_FILE } from '../cluster/identity.ts'
 
-/** All problems, a line for each. */
+/** Returns one message per error. */
 export async function checkFiles(files: FileReader, config: Config): Promise<readonly string[]> {
   const listeners = config.roles.includes('broker') ? listenersOf(config) : []
   const certificates = [...listeners, { tls: adminTlsOf(config) }].flatMap(({ tls }) =>
@@ -46,10 +46,10 @@ async function checkLinks(files: FileReader, config: Config): Promise<void> {
 
 async function checkIssuer(files: FileReader, path: string): Promise<void> {
   if (new NodeSources().publicKey(await files.read(path)) !== undefined) return
-  throw new PlatformError(ERROR_CODES.configInvalid, `${path} has no public key that tokens can be signed for`)
+  throw new PlatformError(ERROR_CODES.configInvalid, `${path} has no public key that can verify tokens`)
 }
 
-/** Data of an earlier start fixes some keys. */
+/** Existing data fixes the values of some keys. */
 async function checkData(files: FileReader, config: Config): Promise<void> {
   const { dataPath } = config
   let bytes: Buffer

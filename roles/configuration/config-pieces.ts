@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// A configuration on its way between two threads: in pieces, so that taking a long one over is no long work at once.
+// Transfers a configuration between threads or processes in chunks, so that receiving a large one does not block the event loop.
 import type { LoadedConfig } from '#base/config/load'
 import { isSame } from '#base/config/reload'
 import { buildConfig } from '#base/config/schema'
 import type { Setting } from '#base/config/setting'
 import type { ConfigReading } from './configuration.ts'
 
-/** Tables of a list in one piece. */
 const ROWS = 50
 
 export type ConfigPiece =
   | Exclude<ConfigReading, { readonly kind: 'loaded' }>
-  /** A key; or a list, whose tables follow. */
+  /** One setting. For an array of tables, the rows follow in separate chunks. */
   | { readonly kind: 'setting'; readonly path: string; readonly setting: Setting }
   | { readonly kind: 'rows'; readonly path: string; readonly rows: readonly object[] }
 
@@ -26,7 +25,10 @@ export function* piecesOf(reading: ConfigReading): Iterable<ConfigPiece> {
 
 const isRows = (value: unknown): value is readonly object[] => Array.isArray(value) && typeof value[0] === 'object'
 
-/** Puts the pieces together. What is as in the configuration that runs is taken from there: then a comparison of the two is short, and nothing is kept twice. */
+/**
+ * Reassembles the chunks. Unchanged rows reuse the running configuration's objects, which saves memory and makes comparing the two
+ * fast.
+ */
 export class ConfigAssembly {
   readonly #running: LoadedConfig
   readonly #settings = new Map<string, Setting>()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the configuration from where the command line says it is. At the start, and again at each reload.
+// Loads the configuration from the file, environment and command line, at startup and on every reload.
 
 import { parse, TomlError } from 'smol-toml'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
@@ -13,7 +13,7 @@ import type { ConfigOptions } from '../arguments.ts'
 
 export type ConfigReading =
   | ({ readonly kind: 'loaded' } & LoadedConfig)
-  /** All that is wrong, a line for each. */
+  /** `problems` has one message per error. */
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
 
 export interface ConfigSources extends SecretSources {
@@ -28,7 +28,7 @@ export function readConfig({ file: name, settings, runtime }: ConfigOptions, sou
   return outcome.kind === 'loaded' ? outcome : { kind: 'refused', problems: outcome.problems.map(formatProblem) }
 }
 
-/** The file, or what is wrong with it. */
+/** Returns the parsed file, or an error message. */
 function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile | string {
   const at = (line: number | undefined): string => (line === undefined ? name : `${name}:${line}`)
   let bytes: Uint8Array
@@ -52,9 +52,9 @@ function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file; a relative path begins where the server is started',
+  ENOENT: 'there is no such file; a relative path is resolved against the working directory',
   EISDIR: 'it is a directory: name the file in it',
-  EACCES: 'this user may not read it: change its owner or its mode',
+  EACCES: 'permission denied: change its owner or its mode',
 }
 
 function unreadable(error: unknown): string {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads a long configuration again while clients are served: in a thread, and its outcome in turns of the loop.
+// Reloads a large configuration without stalling clients: a thread parses it, and the result is assembled over several event-loop
+// turns.
 import type { LoadedConfig } from '#base/config/load'
 import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
@@ -8,7 +9,7 @@ import type { ConfigOptions } from '../arguments.ts'
 import { ConfigAssembly, type ConfigPiece } from './config-pieces.ts'
 import type { ConfigReading } from './configuration.ts'
 
-/** From this size on a file is long: reading so much takes about 10 ms, and a thread 100 ms to begin. */
+/** Smaller files are parsed inline. Parsing this much takes about 10 ms, while starting a thread takes 100 ms. */
 export const LONG_BYTES = 65_536
 
 export async function readLong(options: ConfigOptions, clock: Clock, running: LoadedConfig): Promise<ConfigReading> {
@@ -18,7 +19,7 @@ export async function readLong(options: ConfigOptions, clock: Clock, running: Lo
     await inTurns(clock, pieces, (piece) => assembly.take(piece as ConfigPiece))
   } catch (error) {
     const { code, message } = error as { readonly code?: unknown; readonly message: string }
-    // The thread ran out of memory, or there was none to begin with.
+    // The thread ran out of memory or could not be started.
     if (!String(code).startsWith('ERR_WORKER_')) throw error
     return { kind: 'refused', problems: [`there is not enough memory to read ${options.file} again: ${message}`] }
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the configuration again when it is asked to, and hands what may change to the node that runs.
+// Reloads the configuration on request and applies the reloadable keys to the running node.
 import type { LoadedConfig } from '#base/config/load'
 import { formatProblem } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
@@ -8,11 +8,11 @@ import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { ConfigReading } from './configuration.ts'
 
-/** File, environment and arguments as they are now, with what was set at run time. */
+/** Rereads the file, environment and arguments, and overlays the runtime settings. */
 export type ReadAgain = (running: LoadedConfig, runtime: RuntimeValues) => Promise<ConfigReading>
 
 export interface Reloadable {
-  /** What failed, a line for each; what could take the configuration over has done so. */
+  /** Returns one message per component that failed. All other components have applied the configuration. */
   reload(config: Config): Promise<readonly string[]>
 }
 
@@ -24,10 +24,10 @@ export class Reloader {
   #runtime = NO_RUNTIME_VALUES
   #isOpen = false
   #isBusy = false
-  /** Told by the next reload what was wrong. */
+  /** Callers waiting for the result of the next reload. */
   #waiting: ((problems: readonly string[]) => void)[] = []
 
-  /** `running` is what the target was started with. `read` is also given what was set at run time. */
+  /** `running` is the configuration that the target started with. */
   constructor(logger: Logger, read: ReadAgain, target: Reloadable, running: LoadedConfig) {
     this.#logger = logger.scope('configuration')
     this.#read = read
@@ -35,34 +35,34 @@ export class Reloader {
     this.#running = running
   }
 
-  /** What is in effect. */
+  /** The configuration in effect. */
   get running(): LoadedConfig {
     return this.#running
   }
 
-  /** What was set at run time, as of the last reading. */
+  /** The most recent runtime settings. */
   get runtime(): RuntimeValues {
     return this.#runtime
   }
 
-  /** What the target was given to run, when that is more than what was read. */
+  /** Records the configuration as completed during startup, for example with an assigned id. */
   complete(running: LoadedConfig, runtime = NO_RUNTIME_VALUES): void {
     this.#running = running
     this.#runtime = runtime
   }
 
-  /** The target runs. What was requested before is done now. */
+  /** Enables reloads once the target is running, and performs any that was requested earlier. */
   open(): void {
     this.#isOpen = true
     this.#proceed()
   }
 
-  /** One reload at a time. A request during one reads once more after it, however many there are: the file may have changed meanwhile. */
+  /** Reloads run one at a time. Requests during a reload coalesce into one more, because the file may have changed again. */
   request(): void {
     void this.take(this.#runtime)
   }
 
-  /** The same, with what is set at run time from now on. Resolves with what was wrong; then the old configuration stays in force. */
+  /** Reloads with new runtime settings and returns the errors. An invalid configuration leaves the old one in effect. */
   take(runtime: RuntimeValues): Promise<readonly string[]> {
     this.#runtime = runtime
     return new Promise((resolve) => {
@@ -87,19 +87,19 @@ export class Reloader {
     const next = await this.#read(this.#running, this.#runtime)
     if (next.kind === 'refused') return this.#refuse(next.problems)
     const { outcome, applied, deferred, fixed } = planReload(this.#running, next)
-    for (const path of deferred) this.#logger.log('warn', `${path} changes with the next start`)
-    for (const path of fixed) this.#logger.log('warn', `${path} is fixed: with another value the next start is refused`)
+    for (const path of deferred) this.#logger.log('warn', `${path} takes effect after a restart`)
+    for (const path of fixed) this.#logger.log('warn', `${path} is fixed: the node will not restart with a different value`)
     if (outcome.kind === 'refused') return this.#refuse(outcome.problems.map(formatProblem))
     this.#running = outcome
-    // Also when nothing has changed here: the files that keys name may have.
+    // Runs even if no key changed, because referenced files such as certificates may have.
     const problems = await this.#target.reload(outcome.config)
-    for (const problem of problems) this.#logger.log('error', 'a part of the node did not take the configuration over', { problem })
+    for (const problem of problems) this.#logger.log('error', 'a component failed to apply the configuration', { problem })
     this.#logger.log('info', 'reloaded', { changed: applied.length === 0 ? 'nothing' : applied.join(' ') })
     return problems
   }
 
   #refuse(problems: readonly string[]): readonly string[] {
-    for (const problem of problems) this.#logger.log('error', 'not reloaded, the old one stays in force', { problem })
+    for (const problem of problems) this.#logger.log('error', 'not reloaded, the previous configuration stays in effect', { problem })
     return problems
   }
 }

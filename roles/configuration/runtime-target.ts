@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The configuration of this process, for what is set at run time: a change is a reload, for which the file is read again, too.
+// Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
 import { formatProblem } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
@@ -15,7 +15,7 @@ export class RuntimeTarget implements ConfigTarget {
   readonly #reloader: Reloader
   readonly #read: (values: RuntimeValues) => Promise<ConfigReading>
 
-  /** `reloader` knows what the process was started with. `read`: file, environment and arguments as they are now, with these values. */
+  /** `read` reloads the file, environment and arguments with the given runtime settings. */
   constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigReading>) {
     this.startedWith = reloader.runtime
     this.#disk = disk

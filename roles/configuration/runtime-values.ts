@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The values that were set at run time as this node has last heard of them: it starts with them before it can ask the cluster. Two lines, as the identity has: JSON of `RuntimeValues`, and the
-// CRC-32C of the first in hexadecimal.
+// A local copy of the cluster's runtime settings, which a node starts with before it can reach the cluster. The file has two lines:
+// the JSON of `RuntimeValues`, and its CRC-32C in hexadecimal.
 
 import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -12,7 +12,7 @@ import { encodeCheckedJson, lineChecksum } from '#base/text/checked-json'
 
 const FILE = 'runtime-values'
 
-/** Rejects with dataDamaged: without them a node might let in whom nobody wants to let in. */
+/** Rejects with dataDamaged for a corrupt file: ignoring it could admit clients that a runtime setting keeps out. */
 export async function readRuntimeValues(files: FileReader, dataPath: string): Promise<RuntimeValues> {
   let bytes: Buffer
   try {
@@ -23,11 +23,11 @@ export async function readRuntimeValues(files: FileReader, dataPath: string): Pr
   }
   const [line = '', sum] = bytes.toString().split('\n')
   if (sum === lineChecksum(line)) return JSON.parse(line) as RuntimeValues
-  const text = `${dataPath}/${FILE} is damaged: remove it, and the node takes the values from the cluster once it has started`
+  const text = `${dataPath}/${FILE} is corrupt: remove it, and the node takes the values from the cluster once it has started`
   throw new PlatformError(ERROR_CODES.dataDamaged, text)
 }
 
-/** Appears whole or not at all. */
+/** Replaces the file atomically. */
 export async function writeRuntimeValues(disk: Disk, { version, values }: RuntimeValues): Promise<void> {
   await replaceFile(disk, FILE, encodeCheckedJson({ version, values }))
 }

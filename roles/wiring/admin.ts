@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts the admin HTTP server together: what it answers, and who may ask.
+// Composes the admin HTTP server: routes, authentication and forwarding.
 import type { HttpBindings } from '@hono/node-server'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
@@ -42,43 +42,43 @@ import {
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf } from './admin-port.ts'
 
-/** What the admin server shows of the node that it is a part of. */
+/** The node state that the admin server exposes. */
 export interface NodeView {
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
   readonly metrics: MetricsSource
-  /** Absent where there is no process to speak of. */
+  /** Absent when the node has no process of its own, as in the simulator. */
   readonly process?: ProcessView
-  /** Files and sockets that are open, and how many can be. Absent where nobody counts them. */
+  /** Open file descriptors and their limit, where available. */
   readonly descriptors?: () => Room
-  /** Pages for people. None by default. */
+  /** The console's static files. */
   readonly console?: readonly ConsoleFile[]
 }
 
-/** What is known once the parts of the node are put together, too. */
+/** Adds the state that is only available once the node is composed. */
 export interface AdminView extends NodeView {
-  /** By id. */
+  /** Sorted by group id. */
   readonly raftGroups: () => readonly RaftGroupReport[]
-  /** Of clients. */
+  /** The number of client connections. */
   readonly connections: () => number
 }
 
-/** What a node that serves clients has on its admin port besides the admin API. */
+/** Additional APIs that a broker serves on the admin port. */
 export interface OtherApis {
-  /** Takes messages that come by HTTP. */
+  /** Accepts messages over HTTP. */
   readonly ingest?: Ingest
   /** The schema registry for Kafka clients. */
   readonly registry?: readonly RegistryRoute[]
 }
 
 export interface AdminParts {
-  /** Starts first, so that health can be asked while the rest starts. */
+  /** Starts first, so that health checks are answered during startup. */
   readonly server: readonly Component[]
-  /** Starts after the metadata, which has the operators. */
+  /** Starts after the metadata service, which stores the operators. */
   readonly access: readonly Component[]
 }
 
-/** `routes`: those of all layers of the node. When the server is turned off, there is none, and other nodes can still ask. */
+/** `routes` holds the routes of all layers. With http_port = 0 there is no server, but other nodes can still query this one. */
 export function composeAdmin(
   ports: Ports,
   config: Config,
@@ -173,7 +173,7 @@ function accessOf(ports: Ports, config: Config, tables: ClusterTables): Operator
   })
 }
 
-/** Operators may publish. While the node starts, nobody can tell who is one. */
+/** Checks for the operator role, which may publish. Returns false while the operator table is still loading. */
 function isOperator(access: OperatorAccess, token: string, address: string): boolean {
   try {
     const caller = access.identify(`Bearer ${token}`, address)

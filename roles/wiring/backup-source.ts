@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a backup of a node is made of: the store and the logs, counted by the layers that know what is in them.
+// Connects the backup service to the node's store and Raft logs.
 
 import { type BackupSource, Backups, backupRoutes, type Census, closedLogFiles, ownLogDirectories } from '#backup'
 import type { Config } from '#base/config/schema'
@@ -14,7 +14,7 @@ import { type EngineService, LogCensus } from '#engine'
 import { MetaCensus } from '#meta'
 import type { NodeCopy, RaftHost } from '#raft'
 
-/** None on a node of the metadata alone, which lacks the messages. */
+/** Returns the backup routes. Only engines serve them, since other nodes lack the messages. */
 export function backupsOf(
   ports: Ports,
   config: Config,
@@ -38,7 +38,7 @@ export function backupsOf(
 
 const starting = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'the node is starting: try again in a moment')
 
-/** A node that waits for a quorum has not opened the logs of single topics and Kafka partitions yet. Their files are read as they lie. */
+/** A node waiting for a quorum has not opened the logs of dedicated topics and Kafka partitions, so their files are read directly. */
 async function copyWhileWaiting<View>({ disk }: Ports, host: RaftHost, view: () => View): Promise<NodeCopy<View>> {
   const requireWaiting = (): void => {
     if (!host.isWaitingForQuorum) throw starting()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ids of the Raft groups of a node, and what the admin API says of each group.
+// Raft group id ranges, and the group reports of the admin API.
 import type { GroupStatus } from '#raft'
 import type { RaftGroupReport } from '#server'
 

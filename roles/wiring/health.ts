@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is watched at a node of any role, and who is told of alarms.
+// Composes the health checks, alarm webhook and alarm route that every node runs.
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'

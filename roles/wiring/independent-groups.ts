@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The groups of logs that come and go, in the host that runs. Those of type segment that belong to one topic have a log store of their own, in a directory below the data path.
+// Creates and removes the Raft groups of logs at runtime. A segment log dedicated to one topic has its own log store under data_path.
 
 import { Slots } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
@@ -18,42 +18,45 @@ import {
   type StoreKind,
 } from '#raft'
 
-/** Where the groups of stored logs have their entries. */
+/** The kind of Raft log store for each storage type. */
 const STORE_OF = Object.freeze({ rocksdb: 'durable', segment: 'retained' } as const)
 
-/** A node without data keeps all of them in memory. */
+/** A stateless node keeps all Raft entries in memory. */
 export const storeOf = (storage: keyof typeof STORE_OF, keepsRecords: boolean): StoreKind =>
   keepsRecords ? STORE_OF[storage] : 'ephemeral'
 
-/** Directory of the logs that have one of their own. */
+/** Parent directory of the dedicated log stores. */
 const LOGS_DIRECTORY = 'logs'
 
-/** Files that nothing is done with and that are open nevertheless, over all of these logs. */
+/** Maximum number of idle open files across all dedicated logs. */
 const IDLE_FILES_MAX = 128
 
-/** Of these logs, so many write at a time and so many read: a start, a stop or an election concerns thousands at once, and each has a file open meanwhile. */
+/**
+ * Maximum concurrent writers, and likewise readers. Startup, shutdown or an election can touch thousands of logs, each needing an open
+ * file.
+ */
 const BUSY_LOGS_MAX = 64
 
-/** Small files, so that a topic gets its space back soon. */
+/** Small segments let retention free disk space sooner. */
 const SEGMENT_BYTES_MAX = 64 * 1024 * 1024
 
 export interface IndependentGroupsOptions {
-  /** Group of log 0. */
+  /** The Raft group id of log 0. */
   readonly firstGroup: number
   readonly segmentBytes: number
-  /** What other nodes have of damaged entries. */
+  /** Fetches intact copies of corrupt entries from other nodes. */
   readonly copies?: EntryCopies | undefined
   /** False on a node without data. */
   readonly keepsRecords: boolean
 }
 
-/** What a log of type segment reads its records from. */
+/** A segment log reads its records directly from its Raft entries. */
 const entriesOf = (store: LogStore, group: number): EntryReader => ({
   read: (from, to, bytesMax) => store.read(group, from, to, bytesMax),
   readPieces: (pieces) => store.readPieces(group, pieces),
 })
 
-/** The engine knows logs, and raft the groups of them. `firstGroup`: that of log 0. */
+/** Translates Raft group ids into the engine's log numbers. `firstGroup` is the group of log 0. */
 export const segmentPressure = ({ holders, ...held }: LogPressure, firstGroup: number): SegmentPressure => ({
   ...held,
   holders: holders.map(({ group, compactTo }) => ({ log: group - firstGroup, through: compactTo })),
@@ -63,7 +66,7 @@ export class IndependentGroups implements LogGroups {
   readonly #host: RaftHost
   readonly #disk: BoundedDisk
   readonly #slots = { changes: new Slots(BUSY_LOGS_MAX), reads: new Slots(BUSY_LOGS_MAX) }
-  /** Apart from the writes, which may wait for the room that a removal makes. */
+  /** Separate from the write slots, because writes may be waiting for the space that a removal frees. */
   readonly #removals = new Slots(BUSY_LOGS_MAX)
   readonly #clock: Clock
   readonly #crash: Ports['crash']

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The workers of a node ([broker] workers): puts together what hands connections to them, what watches over them, and what asks them for their metrics.
+// Composes a node's worker processes ([broker] workers): connection dispatch, supervision and metrics aggregation.
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import type { LoadedConfig } from '#base/config/load'
@@ -17,13 +17,13 @@ import type { EarlyPorts, SharedProcess } from '../ports.ts'
 /** 32 characters of base64url. */
 const SECRET_BYTES = 24
 
-/** What runs in the node now. */
+/** The node's current configuration. */
 export interface RunningConfig {
   readonly running: LoadedConfig
   readonly runtime: RuntimeValues
 }
 
-/** Tells the cluster that the process with this id has ended. */
+/** Reports a dead worker's node id to the cluster. */
 export type Bury = (node: number) => Promise<void>
 
 export class NodeWorkers implements SharedProcess {
@@ -35,7 +35,7 @@ export class NodeWorkers implements SharedProcess {
   #team: WorkerTeam<DealtConnection, WorkerProcess> | undefined
   #metrics: WorkerMetrics | undefined
 
-  /** `count`: workers. `now` is read whenever a worker is given its configuration. */
+  /** `current` is read each time a worker is configured. */
   constructor(early: EarlyPorts, now: RunningConfig, count: number) {
     this.#early = early
     this.#now = now
@@ -47,12 +47,12 @@ export class NodeWorkers implements SharedProcess {
     return this.#count + 1
   }
 
-  /** What the node runs with, so that its workers can join it. */
+  /** Returns the node's configuration, extended so that its workers can join it as a cluster. */
   asMember(node: LoadedConfig): LoadedConfig {
     return asMember(node, this.#secret)
   }
 
-  /** `socketsMax`: of one process. */
+  /** `socketsMax` is the limit per process. */
   openNetwork(logger: Logger, socketsMax: number): Network {
     this.#network = new DealtNetwork(logger, this.#count * socketsMax, new NodeNetwork(logger, socketsMax))
     return this.#network

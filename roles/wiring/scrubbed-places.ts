@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the engine's scrubber verifies of the other layers: the log files, by the numbers of the engine's logs, and the values of the metadata.
+// Gives the engine's scrubber access to the Raft log files and the metadata key range.
 import type { ScrubbedPlaces } from '#engine'
 import { META_RANGE } from '#meta'
 import type { RaftHost } from '#raft'
 
-/** `firstGroup`: of the engine's logs, which are numbered as their groups are. */
+/** `firstGroup` is the Raft group id of log 0. */
 export const scrubbedPlaces = (host: RaftHost, firstGroup: number): ScrubbedPlaces => ({
   files: async (pace) => {
     const { damaged, verified } = await host.scrub(pace)

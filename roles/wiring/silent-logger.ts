@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// For parts whose failures are told by those who use them.
+// A logger that discards everything, for components whose callers report the failures.
 import type { Logger } from '#base/port/logger'
 
 export const SILENT: Logger = { log: () => undefined, scope: () => SILENT }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Health of a node whose parts cannot be put together yet, since it waits for others: orchestrators and people ask from the first second on.
+// Answers health checks while a starting node waits for its cluster, before the admin server exists.
 
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
@@ -8,7 +8,7 @@ import { nobodyListens } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './admin-port.ts'
 
-/** Runs `wait` while the HTTP port answers: live, and not ready for the reason that `wait` tells last. Rejects as `wait` and HttpServer.start do. */
+/** Runs `wait` while the HTTP port reports the node as live but not ready, with the reason that `wait` last set. */
 export async function withHealth<T>(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
   config: Config,

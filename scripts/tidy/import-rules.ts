@@ -1,15 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Imports against the architecture: ranks, the way a layer is addressed, order inside a layer, alternatives, packages.
 import { isBuiltin } from 'node:module'
-import {
-  EFFECTS_ALLOWED,
-  FOLDERS_OF_ALTERNATIVES,
-  LAYERS,
-  LAYERS_ADDRESSED_BY_FILE,
-  PACKAGES,
-  PARTS,
-  type Part,
-} from './architecture.ts'
+import { EFFECTS_ALLOWED, FOLDERS_OF_ALTERNATIVES, LAYERS, LAYERS_ADDRESSED_BY_FILE, PACKAGES, PARTS, type Part } from './architecture.ts'
 import { type Import, isProduct, type Module, type Problem, packageOf, resolveImport, type SourceTree } from './source-tree.ts'
 
 export function checkImports(tree: SourceTree): readonly Problem[] {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The command line of `robustmq ctl`.
+// Parses `robustmq ctl cluster`.
 
 import { isNodeAddress } from '#base/address'
 import { isAssignedEngine } from '#base/broker-node'
@@ -7,28 +7,28 @@ import { parseDuration } from '#base/config/text/duration'
 import type { NodeId } from '#base/port/peer-transport'
 import { type Option, option, ParsedArgs, suggestOption, tokenize } from './options.ts'
 
-/** What is to be done in the cluster. */
+/** A cluster operation. Its fields also appear in the --json output. */
 export type ClusterOrder =
   | { readonly action: 'status' }
   | { readonly action: 'add'; readonly node: NodeId; readonly address: string }
-  /** All in one change. */
+  /** Promotes all nodes in one membership change. */
   | { readonly action: 'promote'; readonly nodes: readonly NodeId[] }
-  /** `losesMessages`: those that nobody else can vouch for are given up. */
+  /** `losesMessages` allows discarding logs that have no quorum without the node. */
   | { readonly action: 'remove' | 'rejoin'; readonly node: NodeId; readonly losesMessages?: true }
-  /** `isUndone`: the node takes part again. */
+  /** `isUndone` returns a drained node to service. */
   | { readonly action: 'drain'; readonly node: NodeId; readonly isUndone?: true }
-  /** For one new node, which can use it for so long. */
+  /** Creates a join token for one new node. */
   | { readonly action: 'token'; readonly validMs: number }
   | { readonly action: 'wait' }
-  /** Of all groups, or of one. */
+  /** Transfers the leadership of `group`, or of all groups if it is undefined. */
   | { readonly action: 'transfer'; readonly node: NodeId; readonly group: number | undefined }
 
 export interface CtlOptions {
-  /** Path of a configuration file of a node of the cluster; undefined for none. */
+  /** The configuration file of any node of the cluster. */
   readonly file: string | undefined
   /** 'section.key=value', in order. */
   readonly settings: readonly string[]
-  /** Whom to ask first; the nodes of meta_addrs when undefined. Its address, when meta_addrs does not have it. */
+  /** The node to contact first, instead of those in meta_addrs. `address` is required if meta_addrs does not list it. */
   readonly via: { readonly node: NodeId; readonly address: string | undefined } | undefined
   readonly timeoutMs: number
   readonly isJson: boolean
@@ -40,23 +40,23 @@ export type CtlParsing = CtlCommand | { readonly kind: 'ctl-misused'; readonly p
 
 export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [--set section.key=value]... [--node ID[=HOST:PORT]] [--timeout 60s] [--json]
 
-  status                        nodes, groups, leaders, and what is wrong
-  token [--valid 1h]            print a join token: a new node that has it as cluster.join_token gets the secret of the cluster from a member
-  add NODE HOST:PORT            make a node that is started with join = true a learner of every group; the others reach it at that address
-  promote NODE...               give learners their votes, once they have caught up; of several, all in one change
-  remove NODE [--lose-messages] take a node, running or lost, out of every group. Of a lost one, messages with replicas = 1 are
-                                given up with --lose-messages
-  rejoin NODE [--lose-messages] readmit a stopped node that lost its data, under the same id and configuration; returns when it has its votes again
-  drain NODE [--undo]           let other nodes take over its votes in the logs and all that it leads, before it is removed or for as long as you like
-  wait                          return when every node is ready and has caught up: then the next node may be restarted
-  transfer NODE [--group ID]    let a node lead every group, or one
+  status                        show nodes, Raft groups, leaders and problems
+  token [--valid 1h]            print a join token, which a new node (cluster.join_token) exchanges for the cluster secret
+  add NODE HOST:PORT            add a node started with join = true as a learner of every group
+  promote NODE...               promote learners to voters in one change, once they have caught up
+  remove NODE [--lose-messages] remove a running or lost node from every group; --lose-messages discards the
+                                messages that only a lost node had (replicas = 1)
+  rejoin NODE [--lose-messages] readmit a stopped node that lost its data, under the same id and configuration, and wait for it
+  drain NODE [--undo]           move a node's log replicas and leaderships to other nodes, for removal or maintenance
+  wait                          wait until every node is ready and has caught up, between the steps of a rolling restart
+  transfer NODE [--group ID]    transfer the leadership of every group, or of one, to a node
 
-  --config FILE, --set          meta_addrs, cluster_name, node_id, and secret or certificates in [cluster], as a node of the cluster has them
-  --node ID[=HOST:PORT]         ask this node first; with its address when meta_addrs does not name it
-  --timeout DURATION            give up a change after so long (default 60s; 10m for rejoin)
-  --json                        JSON on standard output
+  --config FILE, --set          a member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates
+  --node ID[=HOST:PORT]         contact this node first; the address is needed if meta_addrs does not list it
+  --timeout DURATION            time limit of a change (default 60s; 10m for rejoin)
+  --json                        print the result as JSON
 
-Exit codes: 0 done, 1 failed, 2 wrong usage or configuration. A change that failed may be given again: what is done already is left as it is.
+Exit codes: 0 success, 1 failure, 2 invalid usage or configuration. Commands are idempotent: repeat a failed one to finish it.
 `
 
 const TIMEOUT_MS = 60_000
@@ -77,7 +77,7 @@ export const CLUSTER_OPTIONS: readonly Option[] = [
     // These flags may also be written `--json=true`.
     ...FLAGS.map((flag) => ({ ...option(flag, `--${flag}`), arity: () => 0 })),
   ].map((each) => ({ ...each, isStrict: true })),
-  { ...option('set', '--set section.key=value'), type: 'list' },
+  option('set', '--set section.key=value', '', 'list'),
   option('help', '-h --help'),
 ]
 
@@ -111,13 +111,13 @@ function orderOf(args: ParsedArgs): ClusterOrder | string {
   if (noun !== 'cluster')
     return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|rejoin|drain|wait|transfer)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
   if (group !== undefined && (action !== 'transfer' || !/^\d{1,9}$/.test(group)))
-    return '--group takes the id of a group, and goes with transfer'
-  if (action === 'status') return operands.length === 0 ? { action } : 'ctl cluster status takes nothing more'
-  if (losesMessages && action !== 'remove' && action !== 'rejoin') return '--lose-messages goes with remove or rejoin'
-  if (isUndone && action !== 'drain') return '--undo goes with drain'
+    return '--group takes the id of a group, and only applies to transfer'
+  if (action === 'status') return operands.length === 0 ? { action } : 'ctl cluster status takes no arguments'
+  if (losesMessages && action !== 'remove' && action !== 'rejoin') return '--lose-messages only applies to remove or rejoin'
+  if (isUndone && action !== 'drain') return '--undo only applies to drain'
   if (action === 'token') return tokenOrder(operands, valid)
-  if (valid !== undefined) return '--valid goes with token'
-  if (action === 'wait') return operands.length === 0 ? { action } : 'ctl cluster wait takes nothing more'
+  if (valid !== undefined) return '--valid only applies to token'
+  if (action === 'wait') return operands.length === 0 ? { action } : 'ctl cluster wait takes no arguments'
   const node = nodeOf(operands[0])
   switch (action) {
     case 'add': {
@@ -147,11 +147,11 @@ function orderOf(args: ParsedArgs): ClusterOrder | string {
 }
 
 const TOKEN_MS = 3_600_000
-/** A token lies about until it is used. */
+/** Limits how long a leaked, unused token stays dangerous. */
 const TOKEN_MS_MAX = 7 * 24 * TOKEN_MS
 
 function tokenOrder(operands: readonly string[], valid: string | undefined): ClusterOrder | string {
-  if (operands.length > 0) return 'ctl cluster token takes nothing more than --valid'
+  if (operands.length > 0) return 'ctl cluster token takes only --valid'
   const validMs = valid === undefined ? TOKEN_MS : parseDuration(valid)
   const isGood = validMs !== undefined && validMs > 0 && validMs <= TOKEN_MS_MAX
   return isGood ? { action: 'token', validMs } : '--valid takes a duration with its unit, up to 7d, such as 30m'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Changes of a cluster by its operator. Each group has its own leader, which is asked for its part; what is done already is left as it is, and what fails
-// for a reason that passes is tried again until the time is up (R34: learner first, vote when caught up, demotion before removal).
+// Membership changes, applied through each Raft group's leader. Every operation is idempotent and retries transient failures until its
+// timeout. A node joins as a learner, is promoted once it has caught up, and is demoted before it is removed.
 
 import { must } from '#base/assert'
 import { isAssignedEngine, isBrokerNode } from '#base/broker-node'
@@ -26,17 +26,17 @@ import { nodesInWords, stepAfterAdd, stepAfterPromote } from './next-step.ts'
 
 export interface ChangeOptions {
   readonly timeoutMs: number
-  /** Told what has been done, as it is done. */
+  /** Receives progress messages. */
   readonly say: (line: string) => void
 }
 
-/** A change waits for a majority. */
+/** Deadline of one call, which has to wait for a quorum. */
 const CHANGE_MS = 10_000
 const PAUSE_MS = 200
-/** From the start of a process with an empty disk until it answers. */
+/** The time allowed for a node with an empty disk to start and respond. */
 const STARTUP_MS = 10_000
 
-/** What passes: the leader has changed, another change is under way, a node is busy. */
+/** Transient errors: a leader change, another membership change in progress, or an unavailable node. */
 const RETRIED: readonly unknown[] = [
   ERROR_CODES.notLeader,
   ERROR_CODES.conflict,
@@ -47,7 +47,7 @@ const RETRIED: readonly unknown[] = [
   ERROR_CODES.stopping,
 ]
 
-/** Gives what was done; or what is waited for. */
+/** Acts on one group, and reports either what it did or what it is waiting for. */
 type Step = (group: GroupPicture, picture: ClusterPicture) => Promise<{ readonly done: string } | { readonly waits: string }>
 
 export class ClusterChange {
@@ -58,7 +58,7 @@ export class ClusterChange {
   readonly #giveUpAtMs: number
   #hasReachedCluster = false
 
-  /** Its time begins now. */
+  /** The timeout starts at construction. */
   constructor(look: ClusterLook, access: ClusterAccess, clock: Clock, options: ChangeOptions) {
     this.#look = look
     this.#access = access
@@ -67,7 +67,7 @@ export class ClusterChange {
     this.#giveUpAtMs = clock.monotonic() + options.timeoutMs
   }
 
-  /** Resolves with what there is to say at the end. */
+  /** Adds the node as a learner. Like every operation, returns the message to print. */
   async add(node: NodeId, address: string): Promise<string> {
     if (isAssignedEngine(node)) throw refused(`the cluster assigns ids such as ${node}: an engine without a node_id joins by itself`)
     const first = await this.#lookAtLeaders()
@@ -94,7 +94,7 @@ export class ClusterChange {
     return `node ${node} is in all groups${missing}. ${stepAfterAdd(picture, node)}`
   }
 
-  /** All of them get their votes in one change of each group: of two voters either one stops the other. */
+  /** Promotes all nodes in one change per group. This avoids a stage with two voters, where either failure loses the quorum. */
   async promote(promoted: readonly NodeId[]): Promise<string> {
     // Such an engine needs the metadata quorum to start, so it cannot be part of that quorum.
     const engine = promoted.find(isAssignedEngine)
@@ -125,15 +125,15 @@ export class ClusterChange {
     return `${nodesInWords(promoted)} ${promoted.length === 1 ? 'votes' : 'vote'} in all groups${stepAfterPromote(picture)}`
   }
 
-  /** `losesMessages`: logs that can't do without a lost node are given up. */
+  /** `losesMessages` allows discarding logs that have no quorum without the node. */
   async remove(node: NodeId, losesMessages: boolean): Promise<string> {
     const before = await this.#lookAtLeaders()
     const isStored = before.members.some((member) => member.node === node && member.address !== '')
-    if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is no member: there is nothing to do`
+    if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is not a member: there is nothing to do`
     await this.#dropLostLogs(node, before, losesMessages)
     await this.#leaveGroups(node, (picture) => logsWithVoteOf(node, picture))
     await this.#anywhere((admin) => admin.removeAddress(node), node)
-    return `node ${node} is no member any more. Stop it if it still runs`
+    return `node ${node} is no longer a member. Stop it if it still runs`
   }
 
   /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
@@ -167,14 +167,16 @@ export class ClusterChange {
     return `node ${node} has rejoined and caught up`
   }
 
-  /** Resolves when other nodes have taken over what they can. */
+  /** Resolves once the node's leaderships and log replicas have moved, as far as other nodes can take them. */
   async drain(node: NodeId): Promise<string> {
     const before = await this.#lookAtLeaders()
-    if (!before.groups.some((group) => isMember(group, node))) throw refused(`node ${node} is no member`)
+    if (!before.groups.some((group) => isMember(group, node))) throw refused(`node ${node} is not a member`)
     await this.#anywhere((admin) => admin.drain(node, true))
     const picture = await this.#inGroups(
       (now) => now.groups.filter((group) => (group.leader === node && group.voters.length > 1) || isReplaceable(node, group, now)),
-      async ({ leader }) => ({ waits: leader === node ? `node ${node} hands over` : `node ${node} votes until another one has caught up` }),
+      async ({ leader }) => ({
+        waits: leader === node ? `node ${node} is transferring leadership` : `node ${node} votes until another one has caught up`,
+      }),
     )
     const left = logsWithVoteOf(node, picture).length
     const staying = left === 0 ? '' : `. It keeps its vote in ${left} logs, since there is no other node to take it`
@@ -183,10 +185,10 @@ export class ClusterChange {
 
   async undrain(node: NodeId): Promise<string> {
     await this.#anywhere((admin) => admin.drain(node, false))
-    return `node ${node} takes part again: it gets its share within minutes`
+    return `node ${node} is back in service: replicas are rebalanced within minutes`
   }
 
-  /** Resolves when every group has a leader, each replica has what was committed when this was called, and every node that answers is ready. */
+  /** Resolves once every group has a leader, every replica has applied the current commit index, and every reachable node is ready. */
   async untilCaughtUp(): Promise<string> {
     const { groups } = await this.#lookAtLeaders()
     const targets = new Map(groups.map(({ group, commit }) => [group, commit]))
@@ -201,7 +203,7 @@ export class ClusterChange {
   async transfer(node: NodeId, only: number | undefined): Promise<string> {
     const { groups } = await this.#lookAtLeaders()
     const wanted = groups.filter(({ group }) => only === undefined || group === only)
-    if (wanted.length === 0) throw refused(`there is no group ${only}; robustmq ctl cluster status lists those there are`)
+    if (wanted.length === 0) throw refused(`there is no group ${only}; robustmq ctl cluster status lists the groups`)
     const foreign = wanted.filter((group) => !group.voters.includes(node) && (only !== undefined || !isLog(group)))
     if (foreign.length > 0) throw refused(`node ${node} does not vote in ${inWords(foreign)}, and can lead only where it votes`)
     await this.#inGroups(
@@ -219,24 +221,24 @@ export class ClusterChange {
     return this.#inGroups(
       (now) => [...changedGroups(now).filter((group) => !isMember(group, node) && mayHave(now, node, group)), ...logsWithout(node, now)],
       async ({ group, leader, votesMax }) => {
-        if (votesMax > 0) return { waits: `it has not let node ${node} in yet` }
+        if (votesMax > 0) return { waits: `it has not added node ${node} yet` }
         await this.#admin(leader).changeMembers(group, 'addLearner', [node])
         return { done: `node ${node} is a learner` }
       },
     )
   }
 
-  /** Gives up the logs that have no quorum without the node. Throws unless `losesMessages` allows it. */
+  /** Discards the logs that have no quorum without the node. Throws unless `losesMessages` is set. */
   async #dropLostLogs(node: NodeId, before: ClusterPicture, losesMessages: boolean): Promise<void> {
     const lost = logsWithVoteOf(node, before).filter((log) => !canDecide(log, before))
     if (lost.length > 0 && !losesMessages) throw tiedTo(node, lost)
     for (const { group } of lost) {
       await this.#anywhere((admin) => admin.dropLog(group), node)
-      this.#options.say(`group ${group}: given up, with its messages`)
+      this.#options.say(`group ${group}: discarded with its messages`)
     }
   }
 
-  /** Demotes the node in the groups of the metadata, waits until `awaitedLogs` gives none, and removes it. */
+  /** Demotes the node in the metadata groups, waits until `awaitedLogs` is empty, and removes the node. */
   async #leaveGroups(node: NodeId, awaitedLogs: (picture: ClusterPicture) => readonly GroupPicture[]): Promise<void> {
     // The root metadata group comes last: logs follow its membership, and only its members receive address updates.
     await this.#inGroups(
@@ -246,10 +248,10 @@ export class ClusterChange {
         const heirs = this.#requireMajorityWithout(node, group, picture)
         if (group.leader === node) {
           await this.#admin(node).transferLeadership(group.group, heirs[0] ?? 0)
-          return { waits: `node ${node} hands over to node ${heirs[0]}` }
+          return { waits: `node ${node} is transferring leadership to node ${heirs[0]}` }
         }
         await this.#admin(group.leader).changeMembers(group.group, 'addLearner', [node])
-        return { done: `node ${node} has no vote any more` }
+        return { done: `node ${node} is demoted to a learner` }
       },
     )
     await this.#inGroups(
@@ -261,7 +263,7 @@ export class ClusterChange {
     )
   }
 
-  /** Begins the next generation of an id that has left the groups of the metadata. */
+  /** Starts a new generation of a node id that has left the metadata groups. */
   async #retireDisk(node: NodeId, rejoin: Rejoin): Promise<Rejoin> {
     await this.#inGroups(
       (now) => logsStillWith(node, now),
@@ -282,7 +284,7 @@ export class ClusterChange {
     return next
   }
 
-  /** Whether a node that may have been started a moment ago begins to answer. */
+  /** Waits briefly for a node that may be starting, and returns whether it responded. */
   async #comesUp(node: NodeId): Promise<boolean> {
     for (const endMs = this.#clock.monotonic() + STARTUP_MS; this.#clock.monotonic() < endMs; await sleep(this.#clock, PAUSE_MS))
       if (isRunning(node, await this.#poll())) return true
@@ -315,7 +317,7 @@ export class ClusterChange {
     }
   }
 
-  /** What every group has for members is known from its leader: what is concluded from that is so. */
+  /** Returns a status in which each group's membership comes from its leader, and is therefore authoritative. */
   #lookAtLeaders(): Promise<ClusterPicture> {
     return this.#inGroups(
       () => [],
@@ -323,12 +325,12 @@ export class ClusterChange {
     )
   }
 
-  /** Takes the step for the groups that `left` gives, again and again until it gives none, and `obstacles` names nothing to wait for. */
-  async #inGroups(left: (picture: ClusterPicture) => readonly GroupPicture[], step: Step, obstacles = unheard): Promise<ClusterPicture> {
+  /** Polls the cluster and applies `step` to each `pending` group, until none is pending and `obstacles` is empty. */
+  async #inGroups(pending: (picture: ClusterPicture) => readonly GroupPicture[], step: Step, obstacles = unheard): Promise<ClusterPicture> {
     let waited = ''
     for (;;) {
       const picture = await this.#poll()
-      const groups = left(picture)
+      const groups = pending(picture)
       const reasons = obstacles(picture, groups)
       if (groups.length === 0 && reasons.length === 0) return picture
       for (const group of groups) {
@@ -344,7 +346,7 @@ export class ClusterChange {
     }
   }
 
-  /** Why there is more to be done in that group; undefined when there is not. */
+  /** Returns what the group is waiting for, or undefined if the step succeeded. */
   async #tryStep(step: Step, group: GroupPicture, picture: ClusterPicture): Promise<string | undefined> {
     if (group.leader === 0) return 'it has no leader'
     try {
@@ -358,7 +360,7 @@ export class ClusterChange {
     }
   }
 
-  /** The same call at one node after the other, until one of them has done it. */
+  /** Tries the call on each reachable node until one succeeds. */
   async #anywhere<Answer>(call: (admin: MetaAdminClient, member: NodeId) => Promise<Answer>, except: NodeId = 0): Promise<Answer> {
     for (;;) {
       const { nodes } = await this.#poll()
@@ -377,7 +379,7 @@ export class ClusterChange {
     }
   }
 
-  /** The other voters that answer, those who have got farthest first. Throws when they would be no majority of those who remain (R34). */
+  /** Returns the other reachable voters, most up to date first. Throws if they would not form a quorum without the node. */
   #requireMajorityWithout(node: NodeId, { group, voters }: GroupPicture, { nodes }: ClusterPicture): readonly NodeId[] {
     const others = voters.filter((voter) => voter !== node)
     if (others.length === 0) throw refused(`node ${node} is the only voter of group ${group}: add and promote another node first`)
@@ -387,7 +389,7 @@ export class ClusterChange {
     if (answering.length > others.length / 2) return answering.sort((a, b) => applied(b) - applied(a))
     const silent = others.filter((voter) => !answering.includes(voter)).join(' and ')
     throw refused(
-      `without node ${node}, group ${group} would have no majority, since node ${silent} does not answer: start it, or add and promote another node first`,
+      `without node ${node}, group ${group} would have no quorum, since node ${silent} does not answer: start it, or add and promote another node first`,
     )
   }
 
@@ -397,7 +399,7 @@ export class ClusterChange {
 
   #late(reasons: readonly string[]): PlatformError {
     const { timeoutMs } = this.#options
-    const text = `not done within ${timeoutMs / 1000} s. ${reasons.join('; ')}. Give the same command again when that is mended; what is done stays done`
+    const text = `not done within ${timeoutMs / 1000} s. ${reasons.join('; ')}. Fix the cause and repeat the command; completed steps are kept`
     return new PlatformError(ERROR_CODES.outcomeUnknown, text)
   }
 }
@@ -411,22 +413,22 @@ function isReplaceable(node: NodeId, log: GroupPicture, picture: ClusterPicture)
   return others.length >= log.votesMax
 }
 
-/** A member, but for those without data, that lacks an entry or does not answer. */
+/** Finds a member that is unreachable or has not applied `index`. Broker-only nodes are ignored. */
 function behindIn({ group, voters, learners }: GroupPicture, { nodes }: ClusterPicture, index: number): NodeId | undefined {
   const applied = (member: NodeId): number =>
     nodes.find(({ node }) => node === member)?.groups.find((some) => some.group === group)?.applied ?? -1
   return [...voters, ...learners].find((member) => !isBrokerNode(member) && applied(member) < index)
 }
 
-/** Those of the nodes that have no vote in the group yet. */
+/** The nodes that still need to be promoted in the group. */
 const votersTo = (nodes: readonly NodeId[], group: GroupPicture, picture: ClusterPicture): readonly NodeId[] =>
   nodes.filter((node) => !group.voters.includes(node) && mayHave(picture, node, group))
 
-/** Why nothing is certain of groups in which there seems to be nothing left to do. */
+/** Reasons to wait for groups that look finished, but whose leader has not confirmed their state. */
 function unheard(picture: ClusterPicture, left: readonly GroupPicture[]): string[] {
   const { groups } = picture
   if (groups.length === 0) return ['the nodes that answer know no group yet']
-  // A log whose voters are away is no reason to wait.
+  // Logs without a quorum are not waited for.
   const silent = groups.filter((group) => !group.isSaidByLeader && !left.includes(group) && (!isLog(group) || canDecide(group, picture)))
   return silent.map(missingLeader)
 }
@@ -434,10 +436,10 @@ function unheard(picture: ClusterPicture, left: readonly GroupPicture[]): string
 const missingLeader = ({ group, leader }: GroupPicture): string =>
   `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`
 
-/** Nobody else can say what was acknowledged there. */
+/** The error for logs whose acknowledged messages may exist only on the unreachable node. */
 const tiedTo = (node: NodeId, lost: readonly GroupPicture[]): PlatformError =>
   refused(
-    `node ${node} is away, and without it ${inWords(lost)} would have no majority for ever. Start it, and remove it then; or give the messages up that are stored there: --lose-messages`,
+    `node ${node} is unreachable, and without it ${inWords(lost)} would permanently lose quorum. Start the node and then remove it, or discard those messages with --lose-messages`,
   )
 
 const inWords = (groups: readonly GroupPicture[]): string =>

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a cluster stands, put together from what its nodes say of themselves.
+// Discovers a cluster's nodes and merges their reports into one status, which `ctl cluster status --json` prints as it is.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
 import type { MetaAdminClient, MetaGroupStatus, MetaMember, MetaMembers, NodeHealth } from '#contract/client/meta-admin-client'
 
-/** The way to the nodes. */
+/** RPC access to the cluster's nodes. */
 export interface ClusterAccess {
   admin(node: NodeId, deadlineMs: number): MetaAdminClient
-  /** Absent where nodes do not remember disks. */
+  /** Absent if the nodes do not track disk identities. */
   rejoin?(node: NodeId, deadlineMs: number): RejoinClient
-  /** Where nodes are reached, from now on. */
+  /** Replaces the known node addresses. */
   setPeers(peers: ReadonlyMap<NodeId, string>): void
-  /** A join token that names these members. Throws configInvalid when there is no secret to give. Absent where there are no secrets. */
+  /** Creates a join token that lists these members. Throws configInvalid if the cluster has no secret. */
   joinToken?(validMs: number, members: ReadonlyMap<NodeId, string>): string
 }
 
@@ -23,9 +23,9 @@ export interface NodePicture extends Partial<NodeHealth> {
   /** '' when it is not known. */
   readonly address: string
   readonly programVersion: number
-  /** Its groups as it sees them; empty when it does not answer. */
+  /** The node's own view of its groups; empty if it is unreachable. */
   readonly groups: readonly MetaGroupStatus[]
-  /** Why it does not answer; undefined when it does. */
+  /** Why the node is unreachable; undefined if it responded. */
   readonly problem: string | undefined
 }
 
@@ -37,30 +37,30 @@ export interface GroupPicture {
   readonly commit: number
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
-  /** Of a log, which sees to its members itself: so many are to vote. 0 for a group that an operator changes. */
+  /** A log's target number of voters, which it maintains itself. 0 for a metadata group. */
   readonly votesMax: number
-  /** Members that have the newest records of a log only. */
+  /** Members that hold only the log's most recent records. */
   readonly partial: readonly NodeId[]
-  /** As its leader says. Other nodes may be behind, and one that has just started knows no members at all. */
+  /** True if the leader reported this state. Followers may be stale, and a node that has just started knows no members. */
   readonly isSaidByLeader: boolean
 }
 
 export interface ClusterPicture {
   readonly clusterVersion: number
-  /** Members of any group, and nodes that have an address: ascending. */
+  /** All group members and all nodes with a registered address, sorted by id. */
   readonly nodes: readonly NodePicture[]
-  /** Ascending; that of the metadata is the first. */
+  /** Sorted by id, so the root metadata group comes first. */
   readonly groups: readonly GroupPicture[]
-  /** Those that were members, too. */
+  /** Includes former members. */
   readonly members: readonly MetaMember[]
 }
 
 export const isMember = ({ voters, learners }: GroupPicture, node: NodeId): boolean => voters.includes(node) || learners.includes(node)
 
-/** Groups of logs have ids from here on (roles/wiring/group-ids.ts). */
+/** The first group id of message logs (see roles/wiring/group-ids.ts). */
 const LOGS_FROM = 0x1000
 
-/** False for a log and a node of the metadata alone, which would never catch up. One that does not answer may have all. */
+/** Whether the node can host the group. A meta-only node cannot host logs; an unreachable node is assumed to host anything. */
 export function mayHave({ nodes }: ClusterPicture, node: NodeId, { group }: GroupPicture): boolean {
   const own = nodes.find((some) => some.node === node)?.groups ?? []
   return group < LOGS_FROM || own.length === 0 || own.some((some) => some.group >= LOGS_FROM)
@@ -74,7 +74,7 @@ export const lacksRole = ({ nodes }: ClusterPicture, node: NodeId, role: string)
 export const unreadyNodes = (nodes: readonly NodePicture[]): readonly string[] =>
   nodes.flatMap(({ node, unready = [] }) => (unready.length === 0 ? [] : [`node ${node} is not ready: ${unready.join('; ')}`]))
 
-/** For a node that is asked how it stands: one that takes longer is as good as down. */
+/** A node that takes longer to report its status counts as down. */
 const ASK_MS = 3000
 
 interface Answer {
@@ -86,7 +86,7 @@ export class ClusterLook {
   readonly #access: ClusterAccess
   readonly #addresses: Map<NodeId, string>
 
-  /** `addresses` of nodes of the cluster; the others are learnt from them. */
+  /** `addresses` are the seed nodes from which the others are discovered. */
   constructor(access: ClusterAccess, addresses: ReadonlyMap<NodeId, string>) {
     this.#access = access
     this.#addresses = new Map(addresses)
@@ -150,7 +150,7 @@ export class ClusterLook {
   }
 }
 
-/** As whoever has seen the latest term knows each: its leader, or else the one that has got farthest in it. */
+/** Picks the best report of each group: highest term, then the leader's, then highest commit index. */
 function groupsOf(answers: ReadonlyMap<NodeId, Answer>): readonly GroupPicture[] {
   const best = new Map<number, MetaGroupStatus>()
   for (const { status } of answers.values()) {
@@ -171,7 +171,7 @@ function isBetter(some: MetaGroupStatus, other: MetaGroupStatus): boolean {
   return other.role !== 'leader' && (some.role === 'leader' || some.commit > other.commit)
 }
 
-/** What the node knows that has applied most of the metadata. */
+/** The membership according to the node that has applied the most of the root metadata group. */
 function newest(answers: ReadonlyMap<NodeId, Answer>): MetaMembers {
   const applied = ({ status }: Answer): number =>
     Math.max(0, ...status.filter(({ group }) => group === lowest(status)).map((group) => group.applied))

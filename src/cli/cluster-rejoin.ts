@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// When a node may rejoin under its id, judged from a picture of the cluster (D-051).
+// The preconditions and completion checks for rejoining a node under its old id (D-051).
 import { hasAssignedId } from '#base/broker-node'
 import type { NodeId } from '#base/port/peer-transport'
 import { replacementOf } from '#base/replacement'
@@ -21,7 +21,7 @@ export const reuseObjection = (node: NodeId, { clusterVersion }: ClusterPicture)
 export function rejoinObjection(node: NodeId, picture: ClusterPicture): string | undefined {
   if (hasAssignedId(node)) return `the cluster assigned the id ${node}, and does not reuse it. ${replacementOf(node)}`
   if (!picture.nodes.some((other) => other.node === node && other.address !== ''))
-    return `node ${node} is no member. To make it one: robustmq ctl cluster add ${node} HOST:PORT`
+    return `node ${node} is not a member. To add it: robustmq ctl cluster add ${node} HOST:PORT`
   const stuck = changedGroups(picture).find((group) => !canDecide(group, picture))
   if (stuck === undefined) return reuseObjection(node, picture)
   const silent = stuck.voters.filter((voter) => !isRunning(voter, picture)).join(', ')
@@ -32,7 +32,7 @@ export function rejoinObjection(node: NodeId, picture: ClusterPicture): string |
 export const logsStillWith = (node: NodeId, picture: ClusterPicture): readonly GroupPicture[] =>
   picture.groups.filter((log) => isLog(log) && (log.voters.includes(node) || (isMember(log, node) && canDecide(log, picture))))
 
-/** What the node still lacks in a group, compared with an earlier picture; undefined for nothing. */
+/** Describes what the node must still catch up on to reach the group's state `before`; undefined once it has. */
 export function lackIn(group: GroupPicture, node: NodeId, before: GroupPicture | undefined, now: ClusterPicture): string | undefined {
   if (before === undefined || !isMember(group, node) || !canDecide(group, now)) return undefined
   const own = now.nodes.find((other) => other.node === node)

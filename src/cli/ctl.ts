@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries one order out, and tells how it went. Results go to standard output, what happens meanwhile to standard error.
+// Runs one `robustmq ctl cluster` command. Results go to standard output, progress to standard error.
 import { must } from '#base/assert'
 import { hasAssignedId } from '#base/broker-node'
 import { isPlatformError } from '#base/error'
@@ -10,16 +10,16 @@ import { ClusterChange } from './cluster-change.ts'
 import { type ClusterAccess, ClusterLook, type ClusterPicture } from './cluster-look.ts'
 import { clusterText } from './output.ts'
 
-/** Of a token. */
+/** Maximum number of members listed in a join token. */
 const MEMBERS_MAX = 5
 
 export interface CtlOutput {
-  /** Whole texts, with the end of the line. */
+  /** `text` includes its trailing newline. */
   out(text: string): void
   err(text: string): void
 }
 
-/** Whether it was done. */
+/** Returns whether the command succeeded. */
 export async function runCtl(
   { order, options }: CtlCommand,
   addresses: ReadonlyMap<NodeId, string>,
@@ -73,7 +73,7 @@ function carryOut(order: ChangeOrder, change: ClusterChange): Promise<string> {
   }
 }
 
-/** Whom a new node can ask: members that answer now, and stay. */
+/** The members that a new node should contact: reachable, and with a configured id. */
 const membersOf = ({ nodes }: ClusterPicture): ReadonlyMap<NodeId, string> =>
   new Map(
     nodes

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operator's commands, as roles see them.
+// The public interface of the CLI layer.
 export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
 export { type ArchiveRestoreOrder, archiveRestoreOrder, nounOf } from './admin/command-line.ts'
 export { commandLineOf } from './admin/help.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster as text for people.
+// Formats `robustmq ctl cluster status` as tables.
 import { type ClusterPicture, type GroupPicture, isMember, type NodePicture, unreadyNodes } from './cluster-look.ts'
 import { Table } from './text/table.ts'
 
@@ -20,7 +20,7 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterPicture): 
   return `${parts.join('\n\n')}\n`
 }
 
-/** What somebody should do something about, a line for each. */
+/** One line for each unreachable node, and one for the leaderless groups. */
 export function problemsOf(nodes: readonly NodePicture[], groups: readonly GroupPicture[]): readonly string[] {
   const silent = nodes
     .filter(({ problem }) => problem !== undefined)
@@ -28,7 +28,7 @@ export function problemsOf(nodes: readonly NodePicture[], groups: readonly Group
   const headless = groups.filter(({ leader }) => leader === 0).map(({ group }) => group)
   return headless.length === 0
     ? silent
-    : [...silent, `! no leader is known of group ${headless.join(', ')}: start nodes until a majority of its voters runs`]
+    : [...silent, `! no leader is known for group ${headless.join(', ')}: start nodes until it has a quorum`]
 }
 
 function nodeRow({ node, address, programVersion, groups: own, problem }: NodePicture, groups: readonly GroupPicture[]): readonly string[] {

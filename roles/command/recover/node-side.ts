@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node does about `robustmq recover`: it lets a recovery finish before it starts, and ends when one is requested later.
+// The node's part in `robustmq recover`: it completes a pending recovery before starting, and exits when a new one is requested.
 import { DataReplacement } from '#backup'
 import { onlyServesClients } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
@@ -11,7 +11,7 @@ import { NodeDisk } from '#runtime'
 
 const CHECK_MS = 1_000
 
-/** To be called before anything in the data directory is read. Rejects as the recovery does, which cancels it. */
+/** Must be called before the data directory is read. Rejects if the recovery fails, which also cancels it. */
 export async function yieldToRecovery(
   { clock, logger, crash }: Pick<Ports, 'clock' | 'logger' | 'crash'>,
   loaded: LoadedConfig,
@@ -21,18 +21,18 @@ export async function yieldToRecovery(
   const disk = await NodeDisk.open(dataPath)
   const replacement = new DataReplacement(disk)
   if ((await replacement.stage()) !== undefined) {
-    logger.log('warn', 'a recovery is under way: the node starts when it is complete')
+    logger.log('warn', 'a recovery is in progress: the node starts when it is complete')
     const { Recovery } = await import('./recovery.ts')
     const report = await new Recovery(disk, loaded, crash).resume()
     if (report !== undefined) logger.log('warn', 'completed the recovery', { report })
   }
   const endIfRequested = async (): Promise<void> => {
     try {
-      // As a failure, so that a supervisor starts the node again.
+      // Exits with a failure code, so that a supervisor restarts the node.
       if ((await replacement.stage()) !== undefined)
         crash(new PlatformError(ERROR_CODES.stopping, 'stopped by "robustmq recover": start the node again'))
     } catch (error) {
-      // The process may be out of file descriptors: the next round looks again.
+      // The process may be out of file descriptors; the next poll retries.
       if (!isPlatformError(error)) throw error
     }
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A rebuild beside a cluster that still works would split it in two. Every member that the survivor knows of is asked first.
+// Prevents a split brain: before a rebuild, queries every known member to confirm that the quorum is really lost.
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -16,7 +16,7 @@ const ASK_MS = 5_000
 /** A founder writes this entry by itself, even on an empty disk. */
 const BOOTSTRAP_INDEX = 1
 
-/** Rejects with conflict when the nodes that answer, together with the survivor, are a quorum of the metadata. Resolves with the other nodes that answer. */
+/** Returns the other reachable nodes. Rejects with conflict if they and the survivor form a metadata quorum. */
 export async function requireNoQuorum(disk: Disk, config: Config, survivor: number): Promise<readonly number[]> {
   const answers = await askAll(disk, config)
   const others = [...answers.keys()].filter((node) => node !== survivor).sort((a, b) => a - b)
@@ -24,7 +24,7 @@ export async function requireNoQuorum(disk: Disk, config: Config, survivor: numb
     const available = voters.filter((node) => node === survivor || answers.has(node))
     if (available.length <= voters.length / 2) continue
     const advice =
-      'start this node if it is stopped, and let the lost nodes rejoin. If logs have lost their quorum for good, stop all nodes and repeat the command'
+      'start this node if it is stopped, and let the lost nodes rejoin. If logs have permanently lost their quorum, stop all nodes and repeat the command'
     throw new PlatformError(
       ERROR_CODES.conflict,
       `the cluster has a quorum (nodes ${available.join(', ')} of ${voters.join(', ')}): ${advice}`,
@@ -33,7 +33,7 @@ export async function requireNoQuorum(disk: Disk, config: Config, survivor: numb
   return others
 }
 
-/** The root metadata group, from each node that answers and has data. */
+/** Returns the root metadata group's status from each reachable node that has data. */
 async function askAll(disk: Disk, config: Config): Promise<ReadonlyMap<number, MetaGroupStatus>> {
   const ports = { clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT }
   const addresses = new Map([

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes the restored Raft groups of a sole survivor fit together (D-071). Every entry that the survivor has counts as committed. A log of which it
-// has no full replica begins empty, and nothing in the metadata is left pointing past the end of a log.
+// Makes a sole survivor's Raft groups consistent with each other (D-071). Every entry that the survivor has counts as committed. Logs
+// without a full replica restart empty, and metadata positions are clamped to the end of their log.
 import { beginGroups, logDirectories, type RestoredGroup } from '#backup'
 import { pagesOf } from '#base/collection/kv-pages'
 import type { Config } from '#base/config/schema'
@@ -118,7 +118,7 @@ function expectedLogs({ kv }: ReconcilePorts, { engine }: Config, meta: Restored
   return logs
 }
 
-/** Finds how far the logs in a directory go, and drops the Raft logs of partial replicas. */
+/** Finds the end of each log in a directory, and drops the Raft logs of partial replicas. */
 function inspectLogs(ports: ReconcilePorts, directory: string, logs: ReadonlyMap<number, FoundLog>): Promise<void> {
   return withLogStore(ports, directory, async (store, groups) => {
     for (const recovered of groups) {
@@ -180,7 +180,4 @@ const continues = ({ start, lastIndex }: RecoveredGroup, applied: number): boole
 const drop = (store: LogStore, group: number): Promise<void> => store.write([{ group, entries: [], dropped: true }], { sync: true })
 
 const mismatch = (group: number): PlatformError =>
-  new PlatformError(
-    ERROR_CODES.dataDamaged,
-    `the log and the state of raft group ${group} do not fit together: use another node, or a backup`,
-  )
+  new PlatformError(ERROR_CODES.dataDamaged, `the log and the state of raft group ${group} are inconsistent: use another node, or a backup`)

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq recover`: turns the sole survivor of a cluster into a cluster of one node, by a backup of its data that is restored beside it (D-070).
+// `robustmq recover`: turns a cluster's sole survivor into a one-node cluster, by backing up its data and restoring it alongside
+// (D-070).
 //
-// The command and the node meet in the data directory only. A running node ends when it sees the request. A starting node waits for the command,
-// or continues its work if the command has died, as it does when both run in one container.
+// The command and the node coordinate only through the data directory. A running node exits when it sees the request. A starting node
+// waits for the command, or finishes the recovery if the command has died, as happens when both share a container.
 import { Backups, closedLogFiles, DataReplacement, logDirectories, removeRestored } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -25,7 +26,7 @@ import { SILENT } from '../../wiring/silent-logger.ts'
 import { restoreInto } from '../restore.ts'
 import { requireNoQuorum } from './quorum-check.ts'
 
-/** What ties a data directory to its cluster. Everything else in it, such as secrets, stays where it is. */
+/** The entries that tie a data directory to its cluster. Other files, such as secrets, are left in place. */
 const CLUSTER_DATA = [...REPLICA_ENTRIES, REFUSAL_FILE, 'admission']
 const REPORT_FILE = 'report.txt'
 const NODE_END_MS = 30_000
@@ -70,14 +71,14 @@ export class Recovery {
     })
   }
 
-  /** Waits for a command that is at work, and does what it has left. Resolves with the report, or with undefined when nothing was left. */
+  /** Waits for a running command and finishes any remaining work. Returns the report, or undefined if no work remained. */
   resume(): Promise<string | undefined> {
     return this.#locked(Number.POSITIVE_INFINITY, async () =>
       (await this.#replacement.stage()) === undefined ? undefined : await this.#complete(),
     )
   }
 
-  /** The lock is that of an empty store: the operating system releases it when its holder dies, and Node.js has no file locks. */
+  /** Node.js has no file locks, so an empty RocksDB store serves as one. The operating system releases it when the holder dies. */
   async #locked<Result>(waitMs: number, work: () => Promise<Result>): Promise<Result> {
     const lock = await this.#openWhenFree(await NodeDisk.open(this.#replacement.path), waitMs, 'another recovery of this node is running')
     return await work().finally(() => lock.close())
@@ -101,7 +102,7 @@ export class Recovery {
   async #build(): Promise<string> {
     const target = await NodeDisk.open(this.#replacement.newPath)
     await removeRestored(target)
-    const kv = await this.#openWhenFree(this.#disk, NODE_END_MS, 'the node has not ended by itself: stop it and repeat the command')
+    const kv = await this.#openWhenFree(this.#disk, NODE_END_MS, 'the node did not exit: stop it and repeat the command')
     try {
       const { old, others } = await this.#check()
       const files = await closedLogFiles(this.#disk, await logDirectories(this.#disk))

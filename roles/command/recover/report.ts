@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells the operator what a sole survivor had, and what is or may be lost.
+// The recovery report: what the surviving node had, and what is or may be lost.
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { recordText } from '#cli'
 
@@ -11,7 +11,7 @@ export interface LogOutcome {
   readonly end: number
   /** The highest position that the metadata knows of. */
   readonly knownEnd: number
-  /** 0 when it is not known. */
+  /** Timestamp of the newest message; 0 if unknown. */
   readonly newestMs: number
 }
 

@@ -1,39 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls of the admin API, and its failures in words that say what to do.
+// Calls the admin API and turns its failures into actionable messages.
 
-import { longNames } from "../options.ts"
 import type { HttpOutcome } from '#base/port/http'
 import { valueOrUndefined } from '#base/value/json'
+import { longNames } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
 import type { Command } from './command.ts'
 import { optionsOf } from './command-line.ts'
 import type { Shell } from './shell.ts'
 
-/** Whom to ask, and as whom. */
+/** The API's address and the credentials for it. */
 export interface Target {
   readonly url: string
-  /** Undefined: nobody is logged in. */
+  /** Undefined if the user is not logged in. */
   readonly token: string | undefined
-  /** What to do when the token is not accepted. */
+  /** The message to show if the token is rejected. */
   readonly advice: string
 }
 
 export type Answer =
   | { readonly kind: 'done'; readonly reply: unknown }
-  /** `isUsage`: the request itself is wrong, not the state of things. */
+  /** `isUsage` marks an invalid request, which exits with code 2. */
   | { readonly kind: 'failed'; readonly problem: string; readonly isUsage: boolean; readonly code: string }
 
-/** The API asks it with the first user. */
+/** The API requires this choice when the first user is created. */
 const ANONYMOUS_CHOICE =
-  'give the command again with --allow-anonymous to let them in as before, or with --refuse-anonymous to refuse them and disconnect those that are connected'
+  'repeat the command with --allow-anonymous to keep accepting them, or with --refuse-anonymous to refuse and disconnect them'
 
 export interface Call {
   readonly method: string
-  /** Below /api/v1, with what is variable filled in. */
+  /** Relative to /api/v1, with parameters substituted. */
   readonly path: string
   readonly query: Readonly<Record<string, unknown>>
   readonly body: Readonly<Record<string, unknown>> | undefined
-  /** Of a stream of events: gets each value. */
+  /** Receives each event of a streaming response. */
   readonly onEvent?: (event: unknown) => void
 }
 
@@ -44,7 +44,7 @@ interface Problem {
   readonly errors?: readonly { readonly field: string; readonly message: string }[]
 }
 
-/** `command` gives the fields of a mistake the names that they have on the command line. */
+/** `command` maps the fields of validation errors to their command-line names. */
 export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, command: Command, call: Call): Promise<Answer> {
   const query = Object.entries(call.query).map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`)
   let hasBegun = false
@@ -71,12 +71,12 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
   const reply = jsonOf(outcome)
   if (outcome.status === 204) return { kind: 'done', reply: undefined }
   if (reply === undefined)
-    return failed(`what answers at ${target.url} is not the admin API of RobustMQ (status ${outcome.status})`, 'unreachable')
+    return failed(`the server at ${target.url} is not the admin API of RobustMQ (status ${outcome.status})`, 'unreachable')
   if (outcome.status < 300) return { kind: 'done', reply }
   return explain(target, command, outcome.status, reply as Problem)
 }
 
-/** Takes a stream of events apart, as it comes: a line 'data: JSON' for each. */
+/** Parses server-sent events incrementally; each is one 'data: JSON' line. */
 function eventReader(onEvent: (event: unknown) => void): (text: string) => void {
   let rest = ''
   return (text) => {
@@ -94,13 +94,13 @@ function explain(target: Target, command: Command, status: number, { code = '', 
     return { kind: 'failed', problem: each.join('\n'), isUsage: true, code }
   }
   if (status === 404 && detail.includes('/api/docs'))
-    return failed(`the node at ${target.url} does not know this command: its version is another`, code)
+    return failed(`the node at ${target.url} does not support this command: it runs a different version`, code)
   const choice = detail.indexOf(': send the request again with "allowAnonymous"')
   if (choice !== -1) return failed(`${printable(detail.slice(0, choice))}: ${ANONYMOUS_CHOICE}`, code)
   return { kind: 'failed', problem: printable(detail || `status ${status}`), isUsage: status === 400, code }
 }
 
-/** 'body.qos' is --qos. The field may lie inside of what an option gives. */
+/** Maps a request field, or a field nested in it, to its option: 'body.qos' becomes --qos. */
 function nameOf(command: Command, field: string): string {
   const holds = ({ key }: { readonly key: string }): boolean => field === key || field.startsWith(`${key}.`)
   const operand = command.operands.find(holds)
@@ -111,13 +111,13 @@ function nameOf(command: Command, field: string): string {
 }
 
 function unreachable(url: string, reason: string): string {
-  const advice = 'Give the address by --url or ROBUSTMQ_URL: the port is http_port of the configuration, 58080 by default'
+  const advice = 'Set the address with --url or ROBUSTMQ_URL: the port is http_port of the configuration, 58080 by default'
   if (reason === 'ECONNREFUSED') return `nothing answers at ${url}: is the node running? ${advice}`
   if (reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') return `the host of ${url} is not known. ${advice}`
   if (/^HPE_|^ECONNRESET|^EPIPE/.test(reason)) return `${url} does not speak HTTP: it may be the port of MQTT. ${advice}`
   if (/^EPROTO|WRONG_VERSION_NUMBER/.test(reason)) return `${url} does not speak TLS (${reason}): use http://, or set admin.tls on the node`
   if (/CERT|SIGNATURE|TLS|SSL/.test(reason))
-    return `the certificate of ${url} is not accepted (${reason}): NODE_EXTRA_CA_CERTS names a file of your authority`
+    return `the certificate of ${url} is not accepted (${reason}): set NODE_EXTRA_CA_CERTS to your CA certificate`
   return `${url} does not answer (${reason}). ${advice}`
 }
 

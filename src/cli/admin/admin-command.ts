@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries out one command of `robustmq ctl`, from its words to the exit code. Results go to standard output, everything else to standard error.
+// Runs one `robustmq ctl` command against the admin API. Results go to standard output, everything else to standard error.
 
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -20,7 +20,7 @@ import { FIRST_OPERATOR, findTarget, findUrl, forgetLogin, keepLogin, logIn } fr
 import { SeriesParts, type SeriesRow } from './series-parts.ts'
 import type { Shell } from './shell.ts'
 
-/** 0 done, 1 failed, 2 wrong usage or configuration. */
+/** 0 success, 1 failure, 2 invalid usage or configuration. */
 export type ExitCode = 0 | 1 | 2
 
 type Order = Extract<CommandLine, { kind: 'command' }>
@@ -30,7 +30,7 @@ const LIMIT_DEFAULT = 100
 /** Moves to the upper left corner and clears what follows. */
 const CLEAR = '\x1b[H\x1b[J'
 
-/** `words` are those after `ctl`. */
+/** `words` are the arguments after `ctl`. */
 export async function runAdminCommand(words: readonly string[], shell: Shell): Promise<ExitCode> {
   try {
     return await run(words, shell)
@@ -48,7 +48,7 @@ async function run(words: readonly string[], shell: Shell): Promise<ExitCode> {
       return 0
     case 'misused':
       shell.err(`robustmq: ${printable(line.problem)}\n`)
-      shell.err(line.about === '' ? helpText('') : `robustmq ctl ${line.about} --help explains it\n`)
+      shell.err(line.about === '' ? helpText('') : `See robustmq ctl ${line.about} --help\n`)
       return 2
     case 'command':
       return carryOut(line, shell)
@@ -132,7 +132,7 @@ async function showPages(shell: Shell, target: Target, command: Command, values:
     const page = answer.reply as Page
     output.add(page.data)
     left -= page.data.length
-    // A page may be empty although more follow: the node has looked at much that a filter leaves out.
+    // An empty page is not the last if the filter rejected everything that the node scanned for it.
     after = page.data.length === 0 && (command.isEndless || page.meta.next === after) ? undefined : page.meta.next
     skipped += page.meta.skipped ?? 0
     total = page.meta.total
@@ -151,7 +151,7 @@ interface SeriesPart {
   readonly meta: { readonly next?: string; readonly fn: Aggregate; readonly skipped: number }
 }
 
-/** Nothing is shown before the last part has come: any part may change any row. */
+/** Prints only after the last partial result, because any of them may change any row. */
 async function showSeries(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
   const call = callOf(command, values)
   const parts = new SeriesParts()
@@ -175,16 +175,16 @@ async function showSeries(shell: Shell, target: Target, command: Command, values
 }
 
 function tellSkipped(shell: Shell, count: number): void {
-  if (count > 0) shell.err(`skipped ${count} that the expressions do not fit: no JSON, or a field is missing\n`)
+  if (count > 0) shell.err(`skipped ${count} that the expressions cannot evaluate: not JSON, or a field is missing\n`)
 }
 
-/** What is shown is not all that there is when a node did not answer. */
+/** Warns that the result is incomplete if a node did not respond. */
 function tellMissing(shell: Shell, reply: unknown): void {
   const { missingNodes = [] } = (reply as { readonly meta?: Page['meta'] } | undefined)?.meta ?? {}
-  for (const node of missingNodes) shell.err(`node ${node} does not answer: what it has is missing here\n`)
+  for (const node of missingNodes) shell.err(`node ${node} does not answer: the result is incomplete\n`)
 }
 
-/** The request that the values make. */
+/** Builds the API request from the parsed values. */
 export function callOf({ call }: Command, values: Values): Call {
   const [method = '', path = ''] = call.split(' ')
   const query: Record<string, unknown> = {}
@@ -210,7 +210,7 @@ function put(target: Record<string, unknown>, [name = '', ...inner]: readonly st
   }
 }
 
-/** The values with all passwords that are asked for; undefined when one was not given. */
+/** Prompts for the required passwords and adds them to the values. Returns undefined if one is not entered. */
 async function withSecrets({ command, values, secrets }: Order, shell: Shell): Promise<Map<string, unknown> | undefined> {
   const all = new Map(values)
   const wanted: readonly Secret[] = [...command.secrets, ...secrets.map((to) => ({ to, prompt: 'New password', isNew: true }))]

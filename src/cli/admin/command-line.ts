@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The command line of `robustmq ctl`, read by the table of commands.
+// Resolves `robustmq ctl NOUN VERB` in the command table and parses its arguments.
 import { nearest } from '#base/config/text/nearest'
 import { CLUSTER_OPTIONS } from '../arguments.ts'
 import { type Option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
@@ -8,19 +8,19 @@ import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 import { ARCHIVE_RESTORE } from './noun/archive-commands.ts'
 
 export interface CommonOptions {
-  /** Path of a configuration file of the node that is asked. */
+  /** The target node's configuration file. */
   readonly file: string | undefined
   /** 'section.key=value', in order. */
   readonly settings: readonly string[]
   readonly url: string | undefined
   readonly isJson: boolean
-  /** Undefined: once. */
+  /** The refresh interval; undefined to run once. */
   readonly watchSeconds: number | undefined
-  /** Entries of a list; undefined for as many as a page has, Infinity for all. */
+  /** Maximum number of list entries: undefined for the default, Infinity for all. */
   readonly limit: number | undefined
 }
 
-/** Values by their place in the request: 'path.clientId', 'body.qos'. */
+/** Values by request field: 'path.clientId', 'body.qos'. */
 export type Values = ReadonlyMap<string, unknown>
 
 export type CommandLine =
@@ -28,11 +28,11 @@ export type CommandLine =
       readonly kind: 'command'
       readonly command: Command
       readonly values: Values
-      /** Places of the passwords that options ask for. */
+      /** The request fields of passwords to prompt for. */
       readonly secrets: readonly string[]
       readonly common: CommonOptions
     }
-  /** What is asked about: '', 'clients', 'clients list'. */
+  /** `about` is the help topic: '', 'clients' or 'clients list'. */
   | { readonly kind: 'help'; readonly about: string }
   | { readonly kind: 'misused'; readonly problem: string; readonly about: string }
 
@@ -68,7 +68,7 @@ function takePositional(words: readonly string[], options: readonly Option[]): r
 
 export const nounOf = (words: readonly string[]): string | undefined => takePositional(words, OPTIONS_BEFORE_NOUN)[0]
 
-/** `words` are those after `ctl`. */
+/** Parses the arguments after `ctl`. */
 export function parseCommandLine(words: readonly string[]): CommandLine {
   const [noun, rest] = takePositional(words, OPTIONS_BEFORE_NOUN)
   const isHelp = words.some((word, at) => (word === '--help' || word === '-h') && !words.slice(0, at).includes('--'))
@@ -76,7 +76,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   const commands = commandsOf(noun)
   if (commands.length === 0) return misused(`ctl ${noun} is not a command${hint(noun, [...NOUNS, 'cluster'], 'ctl ')}`, '')
   const [word, afterVerb] = takePositional(rest, [...commands.flatMap(optionsOf), ...OPTIONS_BEFORE_NOUN])
-  // The only verb of a noun goes without saying, and so does one that is implied: ctl messages plant/line1.
+  // The verb may be omitted if it is the noun's only one or is implied, as in `ctl messages plant/line1`.
   const isOptional = commands.length === 1 || commands.some(({ isImplied }) => isImplied)
   const verb = isOptional && commands.every((command) => command.words !== `${noun} ${word}`) ? undefined : word
   const found = commandOf(noun, verb, commands)
@@ -89,7 +89,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   return parseCommand(found, verb === undefined || found.words === noun ? rest : afterVerb)
 }
 
-/** A noun alone lists or shows what it names. */
+/** Without a verb, defaults to `list` or `show`. */
 function commandOf(noun: string, verb: string | undefined, commands: readonly Command[]): Command | undefined {
   if (commands[0]?.words === noun) return commands[0]
   if (verb === undefined) return commands.find(({ words }) => /^\S+ (list|show)$/.test(words)) ?? commands[0]
@@ -140,7 +140,7 @@ function addOperands({ operands, words }: Command, args: ParsedArgs): string | u
   return undefined
 }
 
-/** Other names by which people look for a command. */
+/** Verbs known from other tools, and the commands to suggest for them. */
 const HABITS: ReadonlyMap<string, readonly string[]> = new Map([
   ['kick', ['disconnect']],
   ['ls', ['list']],
@@ -160,20 +160,19 @@ function hint(word: string, known: readonly string[], before: string): string {
 
 const misused = (problem: string, about: string): CommandLine => ({ kind: 'misused', problem, about })
 
-/** The command with these words. */
 export const findCommand = (words: string): Command | undefined => COMMANDS.find((command) => command.words === words)
 
 export interface ArchiveRestoreOrder {
-  /** Of the configuration. */
+  /** The configuration file. */
   readonly file: string | undefined
   readonly settings: readonly string[]
-  /** The name under which a cluster has written to the archives. */
+  /** Selects the cluster if the archives hold several. */
   readonly cluster: string | undefined
   readonly isCheck: boolean
   readonly isJson: boolean
 }
 
-/** `words` are those after `ctl`. Undefined for any other command, and for words that are wrong or ask for help: `runAdminCommand` answers those. */
+/** Parses `ctl archive restore`. Returns undefined for other commands, usage errors and --help, which `runAdminCommand` handles. */
 export function archiveRestoreOrder(words: readonly string[]): ArchiveRestoreOrder | undefined {
   const line = parseCommandLine(words)
   if (line.kind !== 'command' || line.command !== ARCHIVE_RESTORE) return undefined

@@ -1,53 +1,57 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one command of `robustmq ctl` is: the route of the admin API that it calls, what it takes, and what it shows. Parsing, help, completion and output
-// all go by these values.
+// Declares a `robustmq ctl` command: its admin API route, arguments and output. Parsing, help and completion derive from the
+// declaration.
 
 import { option as defineOption, type Option, type Parameter, type ValueType } from '../options.ts'
 
-/** A word without an option, known by its place. */
+/** A positional argument. */
 export interface Operand extends Parameter {
   readonly name: string
-  /** Only the last ones may be left out. */
+  /** Only trailing operands may be optional. */
   readonly isOptional: boolean
 }
 
-/** A password that the command always needs. It is asked for, or read from standard input, and stands in no command line. */
+/** A required password. It comes from a prompt or standard input, never from the command line. */
 export interface Secret {
   readonly to: string
   readonly prompt: string
-  /** A new one is asked for twice. */
+  /** A new password is typed twice. */
   readonly isNew: boolean
-  /** Place of a value that makes it needless. */
+  /** Skips the prompt if this request field is set. */
   readonly unless?: string
 }
 
 export interface Column {
   readonly heading: string
-  /** Of the value in an entry: 'inFlight.out'. */
+  /** The path of the value within an entry, such as 'inFlight.out'. */
   readonly path: string
   readonly form: 'text' | 'number' | 'bytes' | 'seconds' | 'ago' | 'time' | 'flag'
 }
 
 export interface Command {
-  /** 'clients list', or one word alone: 'publish'. */
+  /** The command's name, such as 'clients list' or 'publish'. */
   readonly words: string
-  /** 'GET /clients/{clientId}', below /api/v1. '' for what asks no node. */
+  /** Method and path relative to /api/v1, such as 'GET /clients/{clientId}'; '' for a local command. */
   readonly call: string
   readonly text: string
   readonly operands: readonly Operand[]
   readonly options: readonly Option[]
   readonly secrets: readonly Secret[]
   /**
-   * 'pages', 'series' (which comes in parts that are added up), 'list', 'lines' and 'events' have columns; 'lines' are a list of sentences, which no table cuts. 'one' shows all that the API says. 'nothing' says `done`. 'events' come until the
-   * node or the user ends them. 'backup' saves the answer in the file of the place `local.file`, and shows what it holds.
+   * How the response is printed:
+   * - 'list', 'pages', 'series': a table of `columns`, from one response, from pages, or from merged partial results
+   * - 'lines', 'events': one untruncated line per entry; events stream until interrupted
+   * - 'one': every field
+   * - 'nothing': the `done` message
+   * - 'backup': a summary, after saving the body to `local.file`
    */
   readonly shows: 'pages' | 'series' | 'list' | 'lines' | 'events' | 'one' | 'nothing' | 'backup'
   readonly columns: readonly Column[]
-  /** Said when it is done; {clientId} is the operand of that place. */
+  /** The success message. A placeholder such as {clientId} is replaced with that operand. */
   readonly done: string
-  /** Its last page, too, says where to go on: later entries may follow. */
+  /** Even the last page has a cursor, because entries may be appended later. */
   readonly isEndless: boolean
-  /** Of a list: a word after the noun that is no verb is its operand. */
+  /** The verb may be omitted: an unknown word after the noun is this command's operand. */
   readonly isImplied?: boolean
 }
 
@@ -74,7 +78,7 @@ export function option(usage: string, key: string, help: string, type?: ValueTyp
   return defineOption(key, `${SHORT_NAMES[name] ?? ''}--${usage}`, help, type)
 }
 
-/** `written`: 'CLIENT clientId', 'OUT inFlight.out number'. */
+/** Each spec is 'HEADING path [form]', such as 'OUT inFlight.out number'. */
 export function columns(...written: readonly string[]): readonly Column[] {
   return written.map((text) => {
     const [heading = '', path = '', form = 'text'] = text.split(' ')

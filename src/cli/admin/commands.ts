@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All commands of `robustmq ctl`, but for those about the cluster.
+// The table of all `robustmq ctl` commands except `ctl cluster`.
 
 import { type Command, command, operand } from './command.ts'
 import { ACCESS_COMMANDS } from './noun/access-commands.ts'
@@ -20,12 +20,12 @@ import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 export const SHELLS = ['bash', 'zsh'] as const
 
 const LOGIN_COMMANDS: readonly Command[] = [
-  command('login', 'POST /login', 'Log in, and keep the login for the commands that follow', {
+  command('login', 'POST /login', 'Log in and save the token for later commands', {
     operands: [{ ...operand('USERNAME', 'body.username', 'Name of the operator (default admin)'), isOptional: true }],
     secrets: [{ to: 'body.password', prompt: 'Password', isNew: false }],
   }),
-  command('logout', '', 'Forget the login'),
-  command('completion', '', 'Print the completion for a shell: source <(robustmq ctl completion bash)', {
+  command('logout', '', 'Delete the saved token'),
+  command('completion', '', 'Print a shell completion script: source <(robustmq ctl completion bash)', {
     operands: [operand('SHELL', 'path.shell', 'bash or zsh', SHELLS)],
   }),
 ]

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Completion for shells, made of the table of commands: scripts that ask no node and need nothing installed.
+// Generates self-contained bash and zsh completion scripts from the command table.
 
 import { CLUSTER_OPTIONS } from '../arguments.ts'
 import { optionsOf as messageOptions } from '../message/message-options.ts'
@@ -9,7 +9,7 @@ import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 
 const CLUSTER = ['status', 'token', 'add', 'promote', 'remove', 'rejoin', 'drain', 'wait', 'transfer']
 
-/** What can follow some words: 'ctl clients' -> list show disconnect. */
+/** Maps a command prefix to its completions: 'ctl clients' -> list show disconnect. */
 function followers(): ReadonlyMap<string, readonly string[]> {
   const after = new Map<string, readonly string[]>([
     ['', ['ctl', 'pub', 'sub', '--config', '--set', '--check', '--print-config', '--hash-password', '--version', '--help']],
@@ -41,7 +41,7 @@ export function completionOf(shell: 'bash' | 'zsh'): string {
   return shell === 'bash' ? bashScript(cases, values) : zshScript(cases, values)
 }
 
-/** The command is the first words that are no options; files are offered where a file is expected. */
+/** The script takes the words before the first option as the command, and completes file names after --config. */
 const bashScript = (cases: string, values: string): string => `# source <(robustmq ctl completion bash)
 _robustmq() {
   local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD-1]} path= words= word at

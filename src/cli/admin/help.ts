@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `--help` says about all commands, those of a noun, and one.
+// Generates the `--help` text of `robustmq ctl`: the overview, a noun's verbs, or one command.
 import { helpTable, optionRows } from '../options.ts'
 import type { Command } from './command.ts'
 import { findCommand, optionsOf } from './command-line.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 
-const FOOT = 'Exit codes: 0 done, 1 failed, 2 wrong usage or configuration.\n'
+const FOOT = 'Exit codes: 0 success, 1 failure, 2 invalid usage or configuration.\n'
 
-/** `about`: '' for everything, 'clients', 'clients list'. */
+/** `about` is '' for the overview, a noun, or a full command name. */
 export function helpText(about: string): string {
   if (about === '') return overview()
   const command = findCommand(about)
@@ -22,11 +22,11 @@ function overview(): string {
   })
   return `Usage: robustmq ctl NOUN [VERB] [OPTION]...
 
-${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, drain, wait, transfer: members of the cluster; ctl cluster --help']])}
-robustmq ctl NOUN --help explains the commands of a noun. A noun alone lists or shows what it names.
+${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, rejoin, drain, wait, transfer']])}
+robustmq ctl NOUN --help lists the verbs of a noun. The default verb is list or show.
 
-Who asks: robustmq ctl login keeps a login; ROBUSTMQ_TOKEN holds a token, or an API key as name:secret; ROBUSTMQ_URL is the address. On the machine of a node
---config FILE is enough: it names the address and the place of the first password.
+Authentication: run robustmq ctl login, or set ROBUSTMQ_TOKEN to a token or an API key (name:secret). ROBUSTMQ_URL sets the address.
+On a node's own machine, --config FILE supplies both the address and the credentials.
 ${FOOT}`
 }
 
@@ -44,7 +44,7 @@ function commandHelp(command: Command): string {
   return `Usage: robustmq ctl ${usageOf(command)} [OPTION]...\n\n${command.text}.\n\n${helpTable([...operands, ...options])}\n${FOOT}`
 }
 
-/** What a person types for a call such as 'GET /clients/{clientId}'; undefined when no command makes it. */
+/** Returns the command line for a route such as 'GET /clients/{clientId}', if there is one. */
 export function commandLineOf(call: string): string | undefined {
   const command = COMMANDS.find((candidate) => candidate.call === call)
   return command && `robustmq ctl ${usageOf(command)}`

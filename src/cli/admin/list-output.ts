@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A list as it comes, page by page: a table for people, or one JSON array with a line for each entry.
+// Prints a list page by page, as a table or as one JSON array with an entry per line.
 import { Table } from '../text/table.ts'
 import { printableJson } from '../text/terminal-text.ts'
 import { cellText } from '../text/value-text.ts'
@@ -43,7 +43,7 @@ export class ListOutput {
   }
 }
 
-/** An event in one line. What is missing is left out; a column with a heading says it before its value. */
+/** Formats an event on one line. Missing values are omitted, and a column's heading precedes its value. */
 export const eventText = ({ columns }: Command, event: unknown, { clock }: Pick<Shell, 'clock'>): string =>
   columns
     .map(({ heading, path, form }) => ({ heading, text: cellText(valueAt(event, path), form, clock.realtime()) }))
@@ -51,7 +51,7 @@ export const eventText = ({ columns }: Command, event: unknown, { clock }: Pick<
     .map(({ heading, text }) => `${heading} ${text}`.trim())
     .join('  ')
 
-/** 'inFlight.out'; of a list, the values of its members: 'topics.filter'. */
+/** Resolves a path such as 'inFlight.out'. Arrays are mapped, so 'topics.filter' yields every filter. */
 function valueAt(entry: unknown, path: string): unknown {
   let value = entry
   for (const name of path.split('.')) value = Array.isArray(value) ? value.map((member) => memberOf(member, name)) : memberOf(value, name)

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who asks: a token of the environment, the login that is kept for the address, or on the machine of the node the local token or password in its data directory.
-// The file of logins: {"url": the last address, "logins": {address: {"username", "token", "expiresAt"}}}. A token is sent to its own address only.
+// Finds the credentials for the admin API: ROBUSTMQ_TOKEN, a saved login, or the token or password in a local node's data directory.
+//
+// The login file is {"url": last address, "logins": {address: {"username", "token", "expiresAt"}}}. A saved token is only sent to the
+// address that issued it.
 import { must } from '#base/assert'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type Answer, callAdmin, type Target } from './admin-client.ts'
@@ -23,7 +25,7 @@ export const FIRST_OPERATOR = 'admin'
 
 export type Found = { readonly kind: 'target'; readonly target: Target } | Extract<Answer, { kind: 'failed' }>
 
-/** The address alone, for a new login. */
+/** Resolves the API address, without credentials. */
 export async function findUrl(
   shell: Shell,
   common: CommonOptions,
@@ -39,7 +41,7 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
   if (!/^https?:\/\/[^/@\s]+(\/\S*)?$/.test(url))
     return {
       kind: 'failed',
-      problem: `'${url}' is no address of an admin API: it looks like http://127.0.0.1:58080`,
+      problem: `'${url}' is not an admin API address: expected a URL such as http://127.0.0.1:58080`,
       isUsage: true,
       code: 'invalid',
     }
@@ -52,7 +54,7 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
     ? { url, token: login.token, advice: `the login of ${login.username} at ${url} is not valid any more: ${again}` }
     : undefined
   if (node?.token !== undefined) {
-    // A kept login may have ended with a password reset, and a node without a quorum cannot check it.
+    // A password reset may have revoked the saved login, and a node without a quorum cannot verify it.
     for (const target of [kept, { url, token: node.token, advice: `the node at ${url} has restarted: repeat the command` }])
       if (target !== undefined && (await isAccepted(shell, target))) return found(target)
   }
@@ -64,7 +66,7 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
     return { ...answer, problem: `the password in the data of the node is not that of ${FIRST_OPERATOR} any more: ${again}` }
   }
   const why = login === undefined ? 'you are not logged in' : `the login of ${login.username} has expired`
-  const instead = node === undefined ? 'On the machine of the node, --config FILE does without' : node.problem
+  const instead = node === undefined ? 'On the machine of the node, --config FILE needs no login' : node.problem
   return found({ url, token: undefined, advice: `${why}: ${again}. ${instead}` })
 }
 
@@ -75,7 +77,7 @@ async function isAccepted(shell: Shell, target: Target): Promise<boolean> {
   return (await callAdmin(shell, target, command, { method: 'GET', path: '/me', query: {}, body: undefined })).kind === 'done'
 }
 
-/** A login that is not kept yet. */
+/** Requests a token without saving it. */
 export async function logIn(
   shell: Shell,
   url: string,
@@ -98,7 +100,7 @@ export async function keepLogin(shell: Shell, url: string, { username, token, ex
   await write(shell, { url, logins: { ...logins, [url]: { username, token, expiresAt } } })
 }
 
-/** Whether there was one. */
+/** Returns whether a login was saved for the address. */
 export async function forgetLogin(shell: Shell, url: string): Promise<boolean> {
   const { logins, ...last } = await readLogins(shell)
   const others = Object.fromEntries(Object.entries(logins).filter(([address]) => address !== url))
@@ -108,7 +110,7 @@ export async function forgetLogin(shell: Shell, url: string): Promise<boolean> {
 
 const write = (shell: Shell, logins: Logins): Promise<void> => shell.writeLogins(`${JSON.stringify(logins, undefined, 2)}\n`)
 
-/** A file that somebody else wrote counts as none. */
+/** A malformed file is treated as empty. */
 async function readLogins(shell: Shell): Promise<Logins> {
   try {
     const { url, logins } = JSON.parse((await shell.readLogins()) ?? '{}') as Partial<Logins>
@@ -119,7 +121,7 @@ async function readLogins(shell: Shell): Promise<Logins> {
   }
 }
 
-/** 'host:58080' and 'http://host:58080/' are one address. */
+/** Normalizes an address, so that 'host:58080' and 'http://host:58080/' share a login. */
 function addressOf(written: string): string {
   const url = /^\w+:\/\//.test(written) ? written : `http://${written}`
   return url.replace(/\/+$/, '').replace(/\/api\/v1$/, '')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A series that a node gives in parts, put together. Parts cover different messages, but may share intervals.
+// Merges the partial results of a time-series query. They cover different messages but may share intervals.
 import type { Numeric } from '#base/value/number'
 import { maxOf, minOf, type Operand, operandOf, sumOf } from '#base/value/operand'
 import type { Aggregate } from '#contract/client/search-client'
@@ -12,7 +12,7 @@ export interface SeriesRow {
 }
 
 export class SeriesParts {
-  /** By time and topic. All times have the same length, so the keys sort as rows do. */
+  /** Keyed by time and topic. Timestamps have a fixed length, so the keys sort in row order. */
   readonly #rows = new Map<string, SeriesRow>()
 
   add(rows: readonly SeriesRow[], aggregate: Aggregate): void {

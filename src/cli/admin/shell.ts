@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the commands need of the world outside: roles gives it to them, tests a fake.
+// The I/O that `robustmq ctl` needs. `roles` implements it, and tests substitute a fake.
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
 
-/** A node as its configuration file describes it, seen from its own machine. */
+/** The address and credentials of a local node, derived from its configuration. */
 export interface ConfiguredNode {
   readonly url: string
   /** The local token from the data directory; absent when it cannot be read. */
   readonly token?: string | undefined
-  /** Of the operator admin; undefined when it cannot be read. */
+  /** The password of the operator `admin`; undefined if it cannot be read. */
   readonly password: string | undefined
-  /** Why the local token is of no use. */
+  /** The explanation to show if the local token does not work. */
   readonly problem: string
 }
 
@@ -22,15 +22,15 @@ export interface Shell {
   out(text: string): void
   err(text: string): void
   send(request: AdminRequest): Promise<HttpOutcome>
-  /** Saves an answer that is a backup, and reads it back: then the outcome is what it holds, as JSON. Rejects when it cannot be saved, or is not whole. */
+  /** Downloads and verifies a backup. The outcome's body is a JSON summary. Rejects if the backup cannot be saved or is incomplete. */
   saveBackup(request: AdminRequest, place: string): Promise<HttpOutcome>
-  /** Rejects with a sentence for the user when it can't be read. */
+  /** Rejects with a user-facing message if the file cannot be read. */
   readText(file: string): Promise<string>
-  /** The file with the logins of this user; undefined when there is none. */
+  /** Returns the contents of the user's login file, if it exists. */
   readLogins(): Promise<string | undefined>
   writeLogins(text: string): Promise<void>
-  /** Asks at the terminal without showing what is typed, or takes the next line of standard input. Undefined when nothing was given. */
+  /** Prompts without echo, or reads the next line of piped input. Returns undefined for empty input. */
   askSecret(prompt: string, isNew: boolean): Promise<string | undefined>
-  /** Does not return when the configuration is wrong. */
+  /** Exits the process if the configuration is invalid. */
   configured(file: string | undefined, settings: readonly string[]): Promise<ConfiguredNode>
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One client of a load. It takes little memory and no promise for each message, so that one process has thousands.
+// A minimal MQTT client for benchmarks. It allocates no promise per message, so one process can run thousands.
 import type { Clock } from '#base/port/clock'
 import {
   connectPacket,
@@ -15,14 +15,14 @@ import {
 } from './bench-packets.ts'
 import type { BenchShell, BenchSocket, SocketAddress, SocketHandler } from './bench-shell.ts'
 
-/** Told what happens at all clients of a load. */
+/** Receives the events of all clients of a run. */
 export interface BenchEvents {
   connected(delayMs: number): void
-  /** Never connected, refused, or lost. */
+  /** The connection failed, was refused, or was lost. */
   failed(reason: string, wasConnected: boolean): void
   subscribed(isGranted: boolean): void
   acknowledged(delayMs: number, isAccepted: boolean): void
-  /** `payloadAt`: where in `bytes` the payload begins. */
+  /** The payload starts at offset `payloadAt` of `bytes`. */
   received(bytes: Buffer, payloadAt: number, nowMs: number): void
 }
 
@@ -36,9 +36,9 @@ export class BenchClient implements SocketHandler {
   readonly #socket: BenchSocket
   readonly #splitter = new PacketSplitter()
   readonly #begunMs: number
-  /** Packet ids that are free; as many as messages may wait for their acknowledgement. */
+  /** Free packet ids. Their total is the size of the in-flight window. */
   readonly #free: number[]
-  /** When the message under each packet id was sent. */
+  /** Send times, indexed by packet id. */
   readonly #sentMs: Float64Array
   #replies: number[] = []
   #isConnected = false
@@ -68,7 +68,7 @@ export class BenchClient implements SocketHandler {
     return this.#isConnected
   }
 
-  /** Messages that wait for their acknowledgement. */
+  /** The number of unacknowledged messages. */
   get pending(): number {
     return this.#sentMs.length - 1 - this.#free.length
   }
@@ -81,7 +81,7 @@ export class BenchClient implements SocketHandler {
     if (this.#isConnected) this.#socket.write(PINGREQ)
   }
 
-  /** Sends up to `count` messages in one write. Returns how many there was room for. */
+  /** Sends up to `count` messages in one write, limited by the window. Returns the number sent. */
   publish({ bytes, packetIdAt, timeAt }: PublishTemplate, count: number): number {
     if (!this.#isConnected || this.#isBusy) return 0
     const sent = packetIdAt < 0 ? count : Math.min(count, this.#free.length)
@@ -106,7 +106,7 @@ export class BenchClient implements SocketHandler {
     this.#socket.destroy()
   }
 
-  // ---- the socket
+  // ---- socket events
 
   opened(): void {
     this.#socket.write(connectPacket(this.#clientId, this.#login))
@@ -136,7 +136,7 @@ export class BenchClient implements SocketHandler {
     if (type === TYPE.publish) this.#takeMessage((head >> 1) & 3, bytes, begin)
     else if (type === TYPE.puback || type === TYPE.pubcomp) this.#finish(bytes, begin, end)
     else if (type === TYPE.pubrec) {
-      // A message that is refused has no further steps.
+      // A PUBREC with an error ends the QoS 2 flow.
       if (reasonIn(bytes, begin + 2, end) >= REFUSED_FROM) this.#finish(bytes, begin, end)
       else this.#replies.push(...replyTo(TYPE.pubrel, bytes, begin))
     } else if (type === TYPE.pubrel) this.#replies.push(...replyTo(TYPE.pubcomp, bytes, begin))
@@ -170,10 +170,10 @@ export class BenchClient implements SocketHandler {
   }
 }
 
-/** Of an acknowledgement; left out when all is well. */
+/** An acknowledgement's reason code, which may be omitted on success. */
 const reasonIn = (bytes: Buffer, at: number, end: number): number => (at < end ? (bytes[at] as number) : 0)
 
-/** With the length itself. */
+/** Includes the length prefix. */
 function propertiesLength(version: Version, bytes: Buffer, begin: number): number {
   if (version !== 5) return 0
   let [at, length, factor] = [begin, 0, 1]

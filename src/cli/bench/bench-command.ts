@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries out `robustmq bench`, from its words to the exit code: 0 done, 1 something failed, 2 wrong usage.
+// Runs `robustmq bench`.
 
 import { addressOf, connectionOf } from '../message/connection.ts'
 import { reportFailure } from '../message/message-command.ts'
@@ -12,20 +12,20 @@ import type { BenchShell } from './bench-shell.ts'
 
 const HELP = `Usage: robustmq bench conn|pub|sub|latency [OPTION]...
 
-Puts a load on any MQTT broker, of one process, and measures it. Use a broker that is yours.
+Benchmarks any MQTT broker from a single process. Only run it against a broker that you operate.
 
   conn      connects many clients and holds them
   pub       publishes as fast as the broker acknowledges, or at a rate
   sub       subscribes, and counts what others publish
-  latency   publishes at a rate to subscribers of its own, and measures the way to them
+  latency   publishes at a fixed rate to its own subscribers and measures end-to-end latency
 
 ${helpTable(optionRows(BENCH_OPTIONS))}
 Progress is on standard error, the result on standard output.
-Exit codes: 0 done, 1 a client could not connect, was lost or was refused something, 2 wrong usage.
+Exit codes: 0 success, 1 a connection failed or a request was refused, 2 invalid usage.
 `
 const SECOND_MS = 1_000
 
-/** `words` are those after the command. */
+/** `words` are the arguments after `bench`. Returns the exit code. */
 export async function runBenchCommand(words: readonly string[], shell: BenchShell): Promise<0 | 1 | 2> {
   const [word = '--help', ...rest] = words
   try {
@@ -47,7 +47,7 @@ async function measure(load: Load, given: ParsedArgs, shell: BenchShell): Promis
   const address = addressOf(given)
   const { version, username, password, keepaliveSeconds, tls } = await connectionOf(given, address, shell, false)
   const [, scheme = '', host = '', port = ''] = /^(\w+):\/\/\[?([^/]*?)\]?:(\d+)/.exec(address.url) ?? []
-  if (scheme.startsWith('ws')) throw usageError('bench knows mqtt:// and mqtts://, no WebSocket')
+  if (scheme.startsWith('ws')) throw usageError('bench supports mqtt:// and mqtts://, but not WebSocket')
   const place = { host, port: Number(port), tls: scheme === 'mqtts' ? tls : undefined }
   const run = new BenchRun(shell, load, place, { version, username, password, keepaliveSeconds })
   const stopProgress = showProgress(run, shell)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The few packets of MQTT that a load is made of, as bytes. Quick rather than complete: nothing is checked that a broker would not send.
+// Encodes and splits the few MQTT packets that a benchmark needs. Built for speed: the broker's packets are not validated.
 
 export type Version = 3 | 4 | 5
 
@@ -40,7 +40,7 @@ export function connectPacket(clientId: string, { version, keepaliveSeconds, use
 export const subscribePacket = (version: Version, filter: string, qos: number): Buffer =>
   packet(0x82, [Buffer.of(0, 1), propertiesOf(version), text(filter), Buffer.of(qos)])
 
-/** Answers and next steps for the packet id at `at`. */
+/** Builds a PUBACK, PUBREC, PUBREL or PUBCOMP for the packet id at offset `at`. */
 export const replyTo = (type: number, bytes: Buffer, at: number): readonly number[] => [
   (type << 4) | (type === TYPE.pubrel ? 2 : 0),
   2,
@@ -48,12 +48,12 @@ export const replyTo = (type: number, bytes: Buffer, at: number): readonly numbe
   bytes[at + 1] as number,
 ]
 
-/** A message that is sent again and again: only packet id and the time in its payload change. */
+/** A pre-encoded PUBLISH. Only the packet id and the timestamp change between sends. */
 export interface PublishTemplate {
   readonly bytes: Buffer
   /** -1 at QoS 0. */
   readonly packetIdAt: number
-  /** Where the payload begins with a time, as a double; -1 when it is too short for one. */
+  /** Offset of the timestamp, a double at the start of the payload; -1 if the payload is too short. */
   readonly timeAt: number
 }
 
@@ -85,11 +85,11 @@ function packet(head: number, parts: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.of(head, ...length), ...parts])
 }
 
-/** What comes, cut into packets. */
+/** Splits a byte stream into packets. */
 export class PacketSplitter {
   #rest: Buffer = NOTHING
 
-  /** `take` gets each whole packet: its first byte, and the place of what follows its length. */
+  /** Calls `onPacket` with each complete packet's first byte and the bounds of its body. */
   push(chunk: Buffer, take: (head: number, bytes: Buffer, begin: number, end: number) => void): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     let at = 0

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a load has measured, for people and as JSON.
+// Formats benchmark results as text and as JSON.
 import type { Load } from './bench-options.ts'
 import type { Figures } from './bench-run.ts'
 import type { DelaySummary, Delays } from './delays.ts'
 
-/** A line for each second of a load. `before`: the figures a second earlier. */
+/** The progress line for one second. `before` holds the previous second's counters. */
 export function progressLine(second: number, now: Figures, before: Readonly<Record<'sent' | 'received' | 'acknowledged', number>>): string {
   const parts = [
     `${written(now.connected - now.lost)} connected`,
@@ -62,5 +62,5 @@ const delaysText = (delays: Delays): string => {
 
 const rounded = (seconds: number): number => Number(seconds.toFixed(3))
 
-/** 1,234,567 */
+/** Formats a count with thousands separators. */
 const written = (count: number): string => String(Math.round(count)).replaceAll(/\B(?=(?:\d{3})+$)/g, ',')

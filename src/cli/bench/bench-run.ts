@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A load from its first connection to its last: connects, subscribes, publishes at a rate, waits for what is owed, and counts.
+// One benchmark run: connects, subscribes, publishes at the target rate, and waits for outstanding messages.
 
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
@@ -9,18 +9,18 @@ import { type Login, type PublishTemplate, publishTemplate } from './bench-packe
 import type { BenchShell, SocketAddress } from './bench-shell.ts'
 import { Delays } from './delays.ts'
 
-/** What has been counted so far. */
+/** The counters and latency histograms of a run. */
 export interface Figures {
   connected: number
-  /** That never connected, and that were lost later. */
+  /** `failed` counts clients that never connected, and `lost` those disconnected later. */
   failed: number
   lost: number
-  /** Of the first one. */
+  /** The reason for the first failure. */
   failure: string | undefined
   sent: number
   refused: number
   received: number
-  /** How long connecting took, and the load. */
+  /** Durations of the connect phase and of the measured phase. */
   connectSeconds: number
   seconds: number
   readonly connecting: Delays
@@ -29,9 +29,9 @@ export interface Figures {
 }
 
 const TICK_MS = 5
-/** Connections that may be on their way. */
+/** Maximum concurrent connection attempts. */
 const CONNECTING_MAX = 500
-/** For what is still owed when the load ends. */
+/** How long to wait for outstanding messages after the measured phase. */
 const REST_MS = 5_000
 
 export class BenchRun implements BenchEvents {
@@ -58,7 +58,7 @@ export class BenchRun implements BenchEvents {
   readonly #subscribers: BenchClient[] = []
   #subscribed = 0
   #isOver = false
-  /** The load has begun: what comes counts. */
+  /** Messages received before the measured phase are not counted. */
   #isCounted = false
 
   constructor(shell: BenchShell, load: Load, address: SocketAddress, login: Login) {
@@ -72,7 +72,6 @@ export class BenchRun implements BenchEvents {
     })
   }
 
-  /** Resolves when all is counted. */
   async run(): Promise<void> {
     const beganMs = this.#clock.monotonic()
     await this.#connect()
@@ -88,7 +87,7 @@ export class BenchRun implements BenchEvents {
     for (const client of [...this.#publishers, ...this.#subscribers]) client.end()
   }
 
-  // ---- events of clients
+  // ---- client events
 
   connected(delayMs: number): void {
     this.figures.connected++
@@ -119,7 +118,7 @@ export class BenchRun implements BenchEvents {
     if (this.#load.scenario === 'latency') this.figures.delivered.add(nowMs - bytes.readDoubleBE(payloadAt))
   }
 
-  // ---- the steps
+  // ---- phases
 
   async #connect(): Promise<void> {
     const { clients, connectRate, scenario, window } = this.#load
@@ -160,7 +159,7 @@ export class BenchRun implements BenchEvents {
     }
   }
 
-  /** `due` messages by all publishers in turn, as far as their windows have room. */
+  /** Spreads `due` messages round-robin over the publishers, as their windows allow. */
   #publish(templates: readonly PublishTemplate[], due: number): void {
     const count = this.#publishers.length
     const first = this.figures.sent % count
@@ -173,7 +172,7 @@ export class BenchRun implements BenchEvents {
     }
   }
 
-  /** Every client twice in its keep-alive, a part of them each second. */
+  /** Pings each client twice per keep-alive interval, spread evenly over the seconds. */
   #ping(second: number): void {
     const { keepaliveSeconds } = this.#login
     if (keepaliveSeconds === 0) return
@@ -182,7 +181,7 @@ export class BenchRun implements BenchEvents {
       for (let at = second % period; at < list.length; at += period) list[at]?.ping()
   }
 
-  /** Acknowledgements and messages that have not come yet. */
+  /** The number of acknowledgements and deliveries still expected. */
   get #owed(): number {
     const unanswered = this.#publishers.reduce((sum, { pending }) => sum + pending, 0)
     const { scenario, qos } = this.#load

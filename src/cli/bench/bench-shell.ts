@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `robustmq bench` needs of the world outside, beside what `pub` and `sub` do: sockets, by the thousand, with client ids that no other run has.
+// The I/O that `robustmq bench` needs beyond `MessageShell`: raw sockets, and randomness for unique client ids.
 import type { Random } from '#base/port/random'
 import type { MessageShell, Tls } from '../message/mqtt-client.ts'
 
@@ -11,17 +11,17 @@ export interface SocketAddress {
 }
 
 export interface SocketHandler {
-  /** Bytes can be written; with TLS after the handshake. */
+  /** The socket is connected and any TLS handshake is complete. */
   opened(): void
   received(chunk: Buffer): void
-  /** What was written has been taken. */
+  /** The write buffer has emptied. */
   drained(): void
-  /** Once. `reason` is the code of the system, undefined when the peer has closed. */
+  /** Called once, with the system error code, or undefined if the peer closed the connection. */
   closed(reason: string | undefined): void
 }
 
 export interface BenchSocket {
-  /** False when much waits already: wait for `drained`. */
+  /** Returns false under backpressure; wait for `drained` before writing more. */
   write(bytes: Buffer): boolean
   destroy(): void
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delays of any number of samples in little memory. Percentiles are at most 2 % too high.
+// A fixed-size latency histogram with logarithmic buckets. Percentiles are overestimated by at most 2 %.
 
 export interface DelaySummary {
   readonly p50Ms: number
@@ -10,7 +10,7 @@ export interface DelaySummary {
 
 const LEAST_MS = 0.01
 const PER_DOUBLING = 36
-/** Up to half an hour. */
+/** Covers latencies up to half an hour. */
 const BUCKETS = 1000
 
 export class Delays {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Options of the command line that say whom to connect to.
+// Builds the MQTT connection settings from the options of `pub`, `sub` and `bench`.
 
 import type { ParsedArgs } from '../options.ts'
 import { qosOf, usageError } from './message-options.ts'
@@ -9,18 +9,17 @@ import { isScram } from './scram-client.ts'
 
 const KEEPALIVE_SECONDS = 60
 const EXPIRY_SECONDS_MAX = 0xffff_ffff
-/** Where a broker has WebSocket. */
 const WEB_SOCKET_PATH = '/mqtt'
 
 export interface Address {
   readonly url: string
   readonly username: string | undefined
   readonly password: string | undefined
-  /** Of `-L mqtt://host/topic`. */
+  /** The topic in `-L mqtt://host/topic`. */
   readonly topic: string | undefined
 }
 
-/** Throws configInvalid for what is no address. */
+/** Throws configInvalid for a malformed URL. */
 export function addressOf(given: ParsedArgs): Address {
   const host = given.text('host') ?? 'localhost'
   const written = given.text('url') ?? (host.includes('://') ? host : undefined)
@@ -36,7 +35,7 @@ export function addressOf(given: ParsedArgs): Address {
     }
   }
   const parts = /^(mqtts?|wss?):\/\/(?:([^:@/]*)(?::([^@/]*))?@)?(\[[^\]/]+\]|[^:/?#]+)(?::(\d{1,5}))?(\/.*)?$/s.exec(written)
-  if (parts === null) throw usageError(`'${written}' is no address: expected mqtt://HOST:PORT, mqtts://, ws:// or wss://`)
+  if (parts === null) throw usageError(`'${written}' is not a valid address: expected mqtt://HOST:PORT, mqtts://, ws:// or wss://`)
   const [, scheme = '', username, password, name = '', ownPort, path = ''] = parts
   const isWebSocket = scheme.startsWith('ws')
   return {
@@ -57,7 +56,7 @@ function decoded(text: string): string {
     return decodeURIComponent(text)
   } catch (error) {
     if (!(error instanceof URIError)) throw error
-    throw usageError(`'${text}' has a '%' that begins no character: write it as %25`)
+    throw usageError(`'${text}' has an invalid percent escape: write '%' as %25`)
   }
 }
 
@@ -72,7 +71,7 @@ const VERSIONS: ReadonlyMap<string, 3 | 4> = new Map([
   ['3', 3],
 ])
 
-/** Asks for the password when there is a user name without one. */
+/** Prompts for the password if a user name is given without one. */
 export async function connectionOf(given: ParsedArgs, address: Address, shell: MessageShell, isKept: boolean): Promise<Connection> {
   const file = async (key: string): Promise<Buffer | undefined> => {
     const path = given.text(key)
@@ -80,11 +79,10 @@ export async function connectionOf(given: ParsedArgs, address: Address, shell: M
   }
   const username = given.text('username') ?? address.username
   const isClean = !given.has('keep')
-  // A broker may keep a session less long than it is asked to.
+  // The broker may grant a shorter expiry.
   const expiry = given.number('connect session-expiry-interval') ?? (isClean ? undefined : EXPIRY_SECONDS_MAX)
   const clientId = given.text('id')
-  if (!clientId && (!isClean || (expiry ?? 0) > 0))
-    throw usageError('a session that is kept needs a client id, by which it is found again: -i ID')
+  if (!clientId && (!isClean || (expiry ?? 0) > 0)) throw usageError('a persistent session needs a client id: -i ID')
   const version = VERSIONS.get(given.text('version') ?? '5') ?? 5
   const willTopic = given.text('will topic')
   const authentication = authenticationOf(given, version, username)
@@ -124,7 +122,7 @@ function authenticationOf(given: ParsedArgs, version: number, username: string |
   const method = given.text('connect authentication-method')
   const data = given.text('connect authentication-data')
   if (method === undefined && data === undefined) return undefined
-  if (version !== 5) throw usageError('--auth-method is of MQTT 5')
+  if (version !== 5) throw usageError('--auth-method requires MQTT 5')
   if (method === undefined) throw usageError('--auth-data needs --auth-method')
   if (isScram(method) && data === undefined && username === undefined) throw usageError(`${method} needs a user name: -u NAME`)
   return { method, data: data === undefined ? undefined : Buffer.from(data) }

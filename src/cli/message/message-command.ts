@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries out `robustmq pub` and `robustmq sub`, from their words to the exit code: 0 done, 1 failed, 2 wrong usage.
+// Runs `robustmq pub` and `robustmq sub`.
 
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,7 +12,7 @@ import type { MessageShell } from './mqtt-client.ts'
 import { messageOf, payloadsOf, publishAll } from './publish.ts'
 import { type Ending, Reader, subscriptionsOf } from './subscribe.ts'
 
-/** `words` are those after the command. */
+/** `words` are the arguments after the command. Returns the exit code. */
 export async function runMessageCommand(command: 'pub' | 'sub', words: readonly string[], shell: MessageShell): Promise<0 | 1 | 2> {
   try {
     const given = parseClientArgs(words, optionsOf(command))
@@ -68,7 +68,7 @@ async function subscribe(given: ParsedArgs, shell: MessageShell): Promise<0 | 1>
   }
   const wanted = given.number('count')
   if (ending !== 'late' || wanted === undefined) return 0
-  shell.err(`robustmq: ${reader.count} of ${wanted} messages came within ${given.number('wait')} s\n`)
+  shell.err(`robustmq: ${reader.count} of ${wanted} messages arrived within ${given.number('wait')} s\n`)
   return 1
 }
 
@@ -77,9 +77,9 @@ function helpText(command: 'pub' | 'sub'): string {
   const [usage, about] =
     command === 'pub'
       ? ['-t TOPIC -m TEXT', 'Publishes messages to any MQTT broker.']
-      : ['-t FILTER', 'Writes the messages of any MQTT broker as they come. What would steer a terminal is shown as an escape.']
+      : ['-t FILTER', 'Subscribes to any MQTT broker and prints the messages. Terminal control characters are escaped.']
   return `Usage: robustmq ${command} ${usage} [OPTION]...\n\n${about}\n\n${options}
 -D COMMAND PROPERTY VALUE sets a property as in mosquitto_${command}: -D ${command === 'pub' ? 'publish content-type text/plain' : 'connect session-expiry-interval 60'}
-${command === 'sub' ? FORMAT_HELP : ''}Exit codes: 0 done, 1 failed, 2 wrong usage.
+${command === 'sub' ? FORMAT_HELP : ''}Exit codes: 0 success, 1 failure, 2 invalid usage.
 `
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Options of the command line that go with a message: with what is published, or with the will.
+// Builds the MQTT 5 properties of a PUBLISH or a will message from the command-line options.
 import type { ParsedArgs } from '../options.ts'
 import type { MessageProperties } from './mqtt-client.ts'
 

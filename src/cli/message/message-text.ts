@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages as `robustmq sub` writes them. Payloads and topics are any bytes of others, and a terminal obeys some of them: those are written as escapes.
+// Formats messages for `robustmq sub`. Topics and payloads are untrusted, so terminal control characters are escaped.
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import type { Message } from './mqtt-client.ts'
 
-/** Controls but line feed and tab, marks that change the direction of text, separators, tags, and halves of surrogate pairs. */
+/** Control characters except line feed and tab, bidirectional marks, separators, tags and lone surrogates. */
 const STEERS = /(?![\t\n])\p{Cc}|[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\u{e0000}-\u{e0fff}]|\p{Cs}/gu
 
-/** Text keeps its lines. Of bytes that are no text, all but ASCII is escaped. */
+/** Preserves line breaks. If the payload is not valid UTF-8, everything but printable ASCII is escaped. */
 export function payloadText(payload: Buffer): string {
   const text = payload.toString()
   if (!Buffer.from(text).equals(payload)) return payload.toString('latin1').replace(/[^\t\n -~]/g, byteEscape)
@@ -16,7 +16,7 @@ export function payloadText(payload: Buffer): string {
 
 const byteEscape = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`
 
-/** One line, with the names that the admin API uses. */
+/** One line of JSON, with the admin API's field names. */
 export function messageJson({ topic, payload, qos, retain, properties }: Message, nowMs: number): string {
   const text = payload.toString()
   const isText = Buffer.from(text).equals(payload)
@@ -45,7 +45,7 @@ type Part = (message: Message, nowMs: number, isRaw: boolean) => string | Buffer
 
 const pairs = ({ properties }: Message): string => properties.userProperties.map(([name, value]) => `${name}:${value}`).join(' ')
 
-/** Letters of a format, as mosquitto_sub has them. */
+/** The format specifiers of mosquitto_sub. */
 const PARTS: ReadonlyMap<string, Part> = new Map<string, Part>([
   ['%', () => '%'],
   ['t', ({ topic }, _, isRaw) => (isRaw ? topic : printable(topic))],
@@ -79,7 +79,7 @@ export const FORMAT_HELP = `Formats: %t topic, %p payload, %x payload in hex, %l
 %E expiry, %F payload format, %R response topic, %P user properties, %S subscription identifiers, %% a percent sign, \\n, \\t
 `
 
-/** What a message is in this format; undefined with the letter that no part has. */
+/** Compiles a -F format into a renderer, or returns its first unknown specifier. */
 export function readFormat(format: string): { readonly render: Part } | { readonly unknown: string } {
   const parts: Part[] = []
   for (const [token, letter = '', escaped = ''] of format.matchAll(/%(.?)|\\(.?)|[^%\\]+/gsu)) {

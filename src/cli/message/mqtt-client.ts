@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `robustmq pub` and `robustmq sub` need of the world outside: a client of MQTT, files, standard input and output.
+// The I/O that `robustmq pub` and `sub` need: an MQTT client, files and the standard streams.
 import type { Clock } from '#base/port/clock'
 
 export type Qos = 0 | 1 | 2
@@ -27,20 +27,20 @@ export interface Tls {
   readonly ca: Buffer | undefined
   readonly cert: Buffer | undefined
   readonly key: Buffer | undefined
-  /** False: any certificate of the server will do. */
+  /** False accepts any server certificate. */
   readonly isVerified: boolean
 }
 
-/** Whom to connect to, and as whom. */
+/** The broker's address and the CONNECT parameters. */
 export interface Connection {
-  /** mqtt, mqtts, ws or wss. */
+  /** The scheme is mqtt, mqtts, ws or wss. */
   readonly url: string
   readonly version: 3 | 4 | 5
-  /** Undefined for one that is drawn. */
+  /** Undefined to generate one. */
   readonly clientId: string | undefined
   readonly username: string | undefined
   readonly password: string | undefined
-  /** Enhanced authentication of MQTT 5. With SCRAM and without data the user name and the password are for it. */
+  /** MQTT 5 enhanced authentication. A SCRAM method without `data` uses `username` and `password`. */
   readonly authentication: { readonly method: string; readonly data: Buffer | undefined } | undefined
   readonly isClean: boolean
   readonly keepaliveSeconds: number
@@ -51,7 +51,7 @@ export interface Connection {
   readonly userProperties: MessageProperties['userProperties']
   readonly tls: Tls
   readonly will: (Message & { readonly delaySeconds: number | undefined }) | undefined
-  /** Whether it is opened again when it is lost. */
+  /** Whether to reconnect after the connection is lost. */
   readonly isKept: boolean
 }
 
@@ -68,15 +68,15 @@ export interface Subscription {
 export interface MqttEvents {
   /** A message is acknowledged when this resolves with true. */
   received(message: Message): Promise<boolean>
-  /** The connection is lost, and will be opened again. */
+  /** The connection was lost and the client is reconnecting. */
   lost(reason: string): void
-  /** It is lost for good. */
+  /** The connection was lost permanently. */
   ended(reason: string): void
 }
 
-/** All methods reject with a PlatformError that says what the broker answered. */
+/** Methods reject with a `PlatformError` that carries the broker's reason. */
 export interface MqttClient {
-  /** Resolves when the broker has it, as far as its QoS says. */
+  /** Resolves when the message's QoS flow is complete. */
   publish(message: Message): Promise<void>
   subscribe(subscription: Subscription): Promise<void>
   unsubscribe(filter: string): Promise<void>
@@ -85,15 +85,15 @@ export interface MqttClient {
 
 export interface MessageShell {
   readonly clock: Clock
-  /** Resolves when it is written. */
+  /** Resolves once the bytes are written. */
   out(bytes: string | Buffer): Promise<void>
   err(text: string): void
   readFile(path: string): Promise<Buffer>
-  /** Standard input as it comes. */
+  /** Streams standard input. */
   input(): AsyncIterable<Buffer>
-  /** Asks at the terminal; undefined when nothing was given. */
+  /** Returns undefined without a terminal or for empty input. */
   askPassword(prompt: string): Promise<string | undefined>
   openMqtt(connection: Connection, events: MqttEvents): Promise<MqttClient>
-  /** Resolves when the user wants no more. */
+  /** Resolves on SIGINT or SIGTERM, or when standard output is closed. */
   readonly interrupted: Promise<void>
 }

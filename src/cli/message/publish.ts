@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq pub`: publishes a text, a file, or what comes in on standard input.
+// `robustmq pub`: publishes a string, a file or standard input.
 
 import { sleep } from '#base/pace/sleep'
 import type { ParsedArgs } from '../options.ts'
@@ -15,17 +15,16 @@ const SOURCES: ReadonlyMap<string, string> = new Map([
   ['lines', '-l'],
   ['empty', '-n'],
 ])
-/** Lines that are under way at the same time. */
 const UNDER_WAY_MAX = 100
 
-/** Throws configInvalid when the options do not say what to publish. */
+/** Throws configInvalid unless there is a valid topic and exactly one payload source. */
 export function messageOf(given: ParsedArgs, { topic: addressed }: Address): Omit<Message, 'payload'> {
   const sources = [...SOURCES.keys()].filter((key) => given.has(key))
   if (sources.length !== 1) throw usageError(`pub takes one of ${[...SOURCES.values()].join(', ')}`)
   const topic = given.text('topic') ?? addressed
   if (topic === undefined) throw usageError('pub needs a topic: -t TOPIC')
   if (topic === '' || /[+#\0]/.test(topic))
-    throw usageError(`'${topic}' is no topic to publish to: it is not empty, and '+' and '#' are for subscribers`)
+    throw usageError(`'${topic}' is not a valid topic: it must not be empty or contain the wildcards '+' and '#'`)
   return {
     topic,
     qos: qosOf(given, 'qos'),
@@ -34,7 +33,7 @@ export function messageOf(given: ParsedArgs, { topic: addressed }: Address): Omi
   }
 }
 
-/** Payloads in order. Files are read before there is a connection. */
+/** Returns the payloads in order. A file is read here, so that an error surfaces before connecting. */
 export async function payloadsOf(given: ParsedArgs, shell: MessageShell): Promise<AsyncIterable<Buffer>> {
   if (given.has('lines')) return linesOf(shell.input())
   const path = given.text('file')
@@ -47,12 +46,12 @@ export async function payloadsOf(given: ParsedArgs, shell: MessageShell): Promis
   return repeated(payload, given, shell)
 }
 
-/** Resolves when the broker has all messages, as far as their QoS says. */
+/** Resolves when every message's QoS flow is complete. */
 export async function publishAll(client: MqttClient, message: Omit<Message, 'payload'>, payloads: AsyncIterable<Buffer>): Promise<void> {
   const underWay: Promise<void>[] = []
   for await (const payload of payloads) {
     const publishing = client.publish({ ...message, payload })
-    // It is awaited in its turn; until then a failure is nobody's.
+    // Avoids an unhandled rejection before the promise is awaited below.
     publishing.catch(() => undefined)
     underWay.push(publishing)
     if (underWay.length >= UNDER_WAY_MAX) await underWay.shift()
@@ -74,7 +73,7 @@ async function whole(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
   return Buffer.concat(read)
 }
 
-/** Without their ends. A last line needs none. */
+/** Yields lines without their terminators, including an unterminated last line. */
 export async function* linesOf(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let begun: Buffer[] = []
   for await (const chunk of chunks) {

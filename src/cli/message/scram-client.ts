@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The client's side of SCRAM (RFC 5802, RFC 7677): proves that it knows the password without sending it, and wants the same proof of the broker.
+// The client side of SCRAM (RFC 5802, RFC 7677), including verification of the server's signature.
 
 import { preparedPassword } from '#base/password'
 import type { HashDigest, Hashing } from '#base/port/hashing'
@@ -11,14 +11,14 @@ const DIGESTS: ReadonlyMap<string, HashDigest> = new Map([
   ['SCRAM-SHA-512', 'sha512'],
 ])
 
-/** 'n' (no channel binding) and no other user to act for. */
+/** The GS2 header: no channel binding and no authorization identity. */
 const HEADER = 'n,,'
-/** Each costs time here: a broker may not ask for any number. */
+/** Bounds the CPU time that a broker can demand. */
 const ITERATIONS_MAX = 10_000_000
 
 export const isScram = (method: string): boolean => DIGESTS.has(method)
 
-/** One exchange, from the CONNECT packet to the answer that the connection is accepted. */
+/** One exchange, from CONNECT to CONNACK. */
 export class ScramClient {
   readonly #digest: HashDigest
   readonly #password: Buffer
@@ -41,12 +41,12 @@ export class ScramClient {
     return Buffer.from(HEADER + this.#bare)
   }
 
-  /** Rejects with configInvalid for a challenge that is none of SCRAM. */
+  /** Returns the client-final message. Rejects with configInvalid for an invalid challenge. */
   async answer(challenge: Buffer): Promise<Buffer> {
     const serverFirst = challenge.toString()
     const [, nonce = '', salt = '', iterations = ''] = /^r=([^,]+),s=([A-Za-z0-9+/=]+),i=(\d{1,9})(?:,.*)?$/.exec(serverFirst) ?? []
     if (!nonce.startsWith(this.#nonce) || nonce === this.#nonce || Number(iterations) < 1 || Number(iterations) > ITERATIONS_MAX)
-      throw usageError('the broker does not keep to SCRAM')
+      throw usageError('the broker sent an invalid SCRAM challenge')
     const hashing = this.#hashing
     const salted = await hashing.pbkdf2(this.#password, Buffer.from(salt, 'base64'), Number(iterations), this.#digest)
     const withoutProof = `c=${Buffer.from(HEADER).toString('base64')},r=${nonce}`
@@ -58,7 +58,7 @@ export class ScramClient {
     return Buffer.from(`${withoutProof},p=${proof.toString('base64')}`)
   }
 
-  /** Whether the broker has proven that it knows the password, too. */
+  /** Verifies the signature in the server-final message. */
   isProven(last: Buffer): boolean {
     const expected = this.#serverSignature
     const given = Buffer.from(/^v=([A-Za-z0-9+/=]+)/.exec(last.toString())?.[1] ?? '', 'base64')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq sub`: writes messages as they come, until there were enough, the time is over, or the user ends it.
+// `robustmq sub`: prints messages until the count or timeout is reached, or the user interrupts.
 
 import type { ParsedArgs } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
@@ -10,7 +10,7 @@ import type { Message, MessageShell, MqttEvents, Subscription } from './mqtt-cli
 
 const RETAIN_HANDLING: Readonly<Record<string, 0 | 1 | 2>> = { always: 0, new: 1, never: 2, '0': 0, '1': 1, '2': 2 }
 
-/** Throws configInvalid when there is none. */
+/** Throws configInvalid if there is nothing to subscribe to or unsubscribe from. */
 export function subscriptionsOf(given: ParsedArgs, { topic }: Address): readonly Subscription[] {
   const filters = given.has('topic') ? given.texts('topic') : topic === undefined ? [] : [topic]
   if (filters.length === 0 && !given.has('unsubscribe')) throw usageError('sub needs a topic or filter: -t FILTER')
@@ -27,7 +27,7 @@ export function subscriptionsOf(given: ParsedArgs, { topic }: Address): readonly
 
 type Render = (message: Message, nowMs: number) => string | Buffer
 
-/** Throws configInvalid for a format that does not exist. */
+/** Throws configInvalid for an unknown format specifier. */
 function renderOf(given: ParsedArgs): Render {
   const isRaw = given.has('raw')
   const end = given.has('noNewline') ? '' : '\n'
@@ -35,8 +35,7 @@ function renderOf(given: ParsedArgs): Render {
   const format = given.text('format')
   if (format !== undefined) {
     const reading = readFormat(format)
-    if ('unknown' in reading)
-      throw usageError(`-F: ${reading.unknown} stands for nothing; robustmq sub --help lists what does, and --output json shows everything`)
+    if ('unknown' in reading) throw usageError(`-F: ${reading.unknown} is not a format specifier; --output json shows all fields`)
     return (message, nowMs) => Buffer.concat([Buffer.from(reading.render(message, nowMs, isRaw)), Buffer.from(end)])
   }
   const isVerbose = given.has('verbose')
@@ -46,10 +45,10 @@ function renderOf(given: ParsedArgs): Render {
       : `${isVerbose ? `${printable(topic)} ` : ''}${payloadText(payload)}${end}`
 }
 
-/** How it went: 'enough' is what -C asks for. */
+/** Why the command stopped: 'enough' means the -C count was reached, and 'late' the -W timeout. */
 export type Ending = 'enough' | 'late' | 'interrupted' | { readonly problem: string }
 
-/** Takes messages, and knows when it is over. */
+/** Prints received messages and decides when to stop. */
 export class Reader implements MqttEvents {
   readonly over: Promise<Ending>
   /** Messages that were shown. */
@@ -73,7 +72,7 @@ export class Reader implements MqttEvents {
     void shell.interrupted.then(() => this.#end('interrupted'))
   }
 
-  /** What comes after the last message that was asked for stays with the broker, if the session does. */
+  /** Messages beyond the count are not acknowledged, so a persistent session keeps them. */
   async received(message: Message): Promise<boolean> {
     if (!this.#shows(message)) return true
     if (this.count >= this.#countMax) return false
@@ -84,7 +83,7 @@ export class Reader implements MqttEvents {
   }
 
   lost(reason: string): void {
-    this.#shell.err(`robustmq: ${printable(reason)}; connecting again\n`)
+    this.#shell.err(`robustmq: ${printable(reason)}; reconnecting\n`)
   }
 
   ended(reason: string): void {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tables for people: columns as wide as what is in them, narrowed until they fit the terminal.
+// Renders text tables. Columns fit their contents and are narrowed to fit the terminal.
 import { cut, widthOf } from './terminal-text.ts'
 
 const GAP = 2
-/** A column that is narrower tells nothing: the last column goes first. */
+/** Rather than narrowing columns below this width, the table drops its last column. */
 const NARROW = 14
 
 export interface Heading {
@@ -14,16 +14,16 @@ export interface Heading {
 export class Table {
   readonly #headings: readonly Heading[]
   readonly #width: number
-  /** Of the first rows; later ones keep to them. */
+  /** Fixed by the first batch of rows, so that later batches align. */
   #widths: readonly number[] | undefined
 
-  /** `width` of the terminal; undefined cuts nothing. */
+  /** `width` is the terminal's width; undefined disables truncation. */
   constructor(headings: readonly Heading[], width: number | undefined) {
     this.#headings = headings
     this.#width = width ?? Number.POSITIVE_INFINITY
   }
 
-  /** Lines of printable cells, below the headings when they are the first. */
+  /** Cells must already be escaped. The first call also prints the headings. */
   render(rows: readonly (readonly string[])[]): string {
     const headings = this.#headings.map(({ text }) => text)
     const isFirst = this.#widths === undefined
@@ -52,7 +52,7 @@ function columnWidths(rows: readonly (readonly string[])[], count: number): read
   return widths
 }
 
-/** The widest columns give way first. What does not fit then is left out from the right. */
+/** Narrows the widest columns first, then drops columns from the right. */
 function fit(widths: readonly number[], available: number): readonly number[] {
   const room = available - GAP * (widths.length - 1)
   if (sum(widths) <= room) return widths

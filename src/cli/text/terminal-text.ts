@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Text of others in a terminal. Client ids, topics and payloads are any text, and a terminal obeys some of it: whatever is no visible character is written as an
-// escape, so that it moves no cursor, changes no colour, and does not pass for another line.
+// Makes untrusted text safe for a terminal. Invisible and control characters in client ids, topics and payloads are escaped, so they
+// cannot move the cursor, change colours or forge lines.
 import { stringifyValue } from '#base/value/json'
 
-/**
- * Controls (C0, DEL, C1), marks that change the direction of text, invisible characters, line and paragraph separators, tags, and halves of surrogate
- * pairs.
- */
+/** Control characters (C0, DEL, C1), bidirectional marks, invisible characters, line separators, tags and lone surrogates. */
 const NOT_SHOWN =
   /[\p{Cc}\u00ad\u061c\u115f\u1160\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\u3164\ufeff\uffa0\ufff0-\ufffb\u{e0000}-\u{e0fff}]|\p{Cs}/gu
 const NAMED: ReadonlyMap<string, string> = new Map([
@@ -17,7 +14,7 @@ const NAMED: ReadonlyMap<string, string> = new Map([
 
 export const printable = (text: string): string => text.replace(NOT_SHOWN, (character) => NAMED.get(character) ?? escapeOf(character))
 
-/** JSON, on one line. Any reader of JSON gets back the same text. */
+/** One line of JSON. The escapes are JSON's own, so parsing returns the original value. */
 export const printableJson = (value: unknown): string =>
   stringifyValue(value ?? null).replace(NOT_SHOWN, (character) =>
     Array.from({ length: character.length }, (_, at) => unit(character.charCodeAt(at))).join(''),
@@ -30,7 +27,7 @@ const escapeOf = (character: string): string => {
 
 const unit = (code: number): string => `\\u${code.toString(16).padStart(4, '0')}`
 
-/** Characters that take two cells: East Asian ones, and pictures. */
+/** Double-width characters: East Asian scripts and emoji. */
 const WIDE =
   /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}]|\p{Emoji_Presentation}/u
 const WITHOUT_WIDTH = /[\p{Mn}\p{Me}]/u
@@ -38,7 +35,7 @@ const ASCII = /^[ -~]*$/
 
 const cellsOf = (character: string): number => (WITHOUT_WIDTH.test(character) ? 0 : WIDE.test(character) ? 2 : 1)
 
-/** Cells that a printable text takes. */
+/** The display width of escaped text, in terminal cells. */
 export function widthOf(text: string): number {
   if (ASCII.test(text)) return text.length
   let width = 0
@@ -46,7 +43,7 @@ export function widthOf(text: string): number {
   return width
 }
 
-/** At most `width` cells of a printable text; what was cut off is marked. */
+/** Truncates escaped text to `width` cells, ending with an ellipsis. */
 export function cut(text: string, width: number): string {
   if (widthOf(text) <= width) return text
   let kept = ''

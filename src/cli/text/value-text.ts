@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Values of the admin API as people read them. All texts are printable.
+// Formats admin API values for display. All output is escaped for the terminal.
 
 import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
 import { isValueObject } from '#base/value/value'
@@ -8,7 +8,7 @@ import { printable, printableJson } from './terminal-text.ts'
 
 export type ValueForm = 'text' | 'number' | 'bytes' | 'seconds' | 'ago' | 'time' | 'flag'
 
-/** A cell of a table; '-' for what is missing. */
+/** Formats a table cell; a missing value is '-'. */
 export function cellText(value: unknown, form: ValueForm, nowMs: number): string {
   if (value === undefined || value === null || value === '') return '-'
   switch (form) {
@@ -28,7 +28,7 @@ export function cellText(value: unknown, form: ValueForm, nowMs: number): string
   }
 }
 
-/** One thing with all that is known of it: a line for each value, and a small block for what has parts. */
+/** Formats an object with one line per field, indenting nested values. */
 export function recordText(record: unknown, nowMs: number, indent = ''): string {
   if (!isValueObject(record)) return `${indent}${plainText(record)}\n`
   const entries = Object.entries(record)
@@ -55,7 +55,7 @@ function memberText(label: string, name: string, value: unknown, nowMs: number, 
   return `${label}  ${text}\n`
 }
 
-/** A line for each entry. Several that have the same parts make a table. */
+/** Formats one line per entry, as a table if the entries have the same fields. */
 function listText(entries: readonly unknown[], indent: string): string {
   const records = entries.filter(isValueObject)
   const names = Object.keys(records[0] ?? {})
@@ -86,7 +86,7 @@ function plainText(value: unknown): string {
   return isValueObject(value) ? tableText(value) : String(value)
 }
 
-/** As it is written on the command line: filter=sensors/# max_age=1h */
+/** Uses the command-line syntax: filter=sensors/# max_age=1h */
 const tableText = (value: Readonly<Record<string, unknown>>): string =>
   Object.entries(value)
     .map(([name, item]) => `${printable(name)}=${typeof item === 'string' ? printable(item) : printableJson(item)}`)
@@ -110,7 +110,7 @@ const UNITS: readonly (readonly [string, number])[] = [
   ['m', 60],
 ]
 
-/** Its two largest units: '3d 4h'. */
+/** Shows the two largest units: '3d 4h'. */
 function durationText(seconds: number): string {
   const at = UNITS.findIndex(([, unit]) => seconds >= unit)
   const [name, unit] = UNITS[at] ?? ['s', 1]

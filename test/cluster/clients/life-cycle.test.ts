@@ -186,7 +186,7 @@ test('the command line: what is wrong is named, with exit code 2 and nothing on 
     [/mqtt\.tcp_port/, '--check', '--set', 'mqtt.tcp_port=x'],
     [/nowhere\.toml/, '--config', '/nowhere.toml'],
     [/--config needs a value/, '--config'],
-    [/exclude each other/, '--check', '--print-config'],
+    [/are mutually exclusive/, '--check', '--print-config'],
   ]
   for (const [expected, ...words] of cases) {
     const { code, stdout, stderr } = await runOnce(context, ...words)
@@ -203,7 +203,7 @@ test('/health says from the beginning what a node waits for that joins a cluster
   await server.untilWritten('waiting for the cluster')
   const { status, text } = await fetchText(server, '/health/ready')
   assert.equal(status, 503)
-  assert.match(text, /waiting for the cluster that it is to join: cannot reach node 1 at 127\.0\.0\.1:\d+: connect ECONNREFUSED [\d.:]+"/)
+  assert.match(text, /waiting to join the cluster: cannot reach node 1 at 127\.0\.0\.1:\d+: connect ECONNREFUSED [\d.:]+"/)
   assert.equal((await fetchText(server, '/health/live')).status, 200)
   assert.equal(await server.stop(), 0)
 })

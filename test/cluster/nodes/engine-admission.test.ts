@@ -43,7 +43,7 @@ test('engines without a node_id', { skip: withoutOpenssl }, async (context) => {
   await context.test('pass the configuration check and reload without a warning', async () => {
     assert.match(await run(0, '--check'), /is valid/)
     await a.reload(engineConfig)
-    assert.doesNotMatch(a.stderr, /is fixed|with the next start|not reloaded/)
+    assert.doesNotMatch(a.stderr, /is fixed|after a restart|not reloaded/)
   })
 
   await context.test('cannot be promoted into the metadata quorum', async () => {

@@ -74,7 +74,7 @@ test('a fourth node serves clients without a vote; when it is removed, it sends 
   const portOf = (node: number): number => cluster.process(node).port
   await subscribeAndLeave(portOf(1), 'reader of load', 1)
   const joiner = await cluster.spawnJoiner(4, 1)
-  assert.match(await done(cluster.ctl('add', '4', cluster.addressOf(4))), /does its work without a vote/)
+  assert.match(await done(cluster.ctl('add', '4', cluster.addressOf(4))), /works as a learner/)
   await joiner.untilReady()
   for (const { voters, learners } of (await picture(cluster)).groups) assert.deepEqual([voters, learners], [[1, 2, 3], [4]])
 

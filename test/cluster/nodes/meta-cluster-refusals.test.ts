@@ -17,7 +17,7 @@ test('what would cost the majority is refused, with what to do instead; leaders 
   await refused(cluster.ctl('transfer', '1', '--group', '9'), /no group 9/)
   await refused(cluster.ctl('add', '5', cluster.addressOf(1)), /is the address of node 1/)
   await cluster.process(3).kill()
-  await refused(cluster.ctl('remove', '1'), /would have no majority, since node 3 does not answer/)
+  await refused(cluster.ctl('remove', '1'), /would have no quorum, since node 3 does not answer/)
   const table = await done(cluster.ctl('status', '--node', '1'))
   assert.match(table, /\n3 .* down /)
   assert.match(table, /! node 3 does not answer/)

@@ -36,7 +36,7 @@ test('every founder loses its data in turn and is readmitted; no message is lost
   await subscribeAndLeave(cluster.process(1).port, 'reader', 1)
   const publishers = [await publish(cluster.process(3).port, 'before')]
   await refused(cluster.ctl('rejoin', '3'), /node 3 is running/)
-  await refused(cluster.ctl('rejoin', '7'), /node 7 is no member/)
+  await refused(cluster.ctl('rejoin', '7'), /node 7 is not a member/)
 
   await context.test('after losing its volume', async () => {
     await cluster.process(3).kill()
@@ -48,7 +48,7 @@ test('every founder loses its data in turn and is readmitted; no message is lost
   await context.test('after lost-log, by a command that fails halfway and is repeated', async () => {
     await cluster.process(2).stop()
     writeFileSync(`${cluster.directoryOf(2)}/lost-log`, '')
-    await refused(cluster.ctl('rejoin', '2', '--timeout', '5s'), /Give the same command again/)
+    await refused(cluster.ctl('rejoin', '2', '--timeout', '5s'), /Fix the cause and repeat the command/)
     await rejoin(cluster, 2)
     const directory = cluster.directoryOf(2)
     const discarded = readdirSync(directory).filter((name) => name.startsWith('discarded-'))

@@ -69,7 +69,7 @@ it('says what is refused, and that nobody answers', async () => {
   const nobody = await measured(await freePort(), 'conn', '-c', '3')
   assert.deepEqual([nobody.code, nobody.connected.failed, nobody.failure], [1, 3, 'ECONNREFUSED'])
   const wrong = await bench('pubs')
-  assert.deepEqual([wrong.code, wrong.stderr.startsWith("robustmq: 'pubs' is no load")], [2, true])
+  assert.deepEqual([wrong.code, wrong.stderr.startsWith("robustmq: 'pubs' is not a scenario")], [2, true])
 })
 
 it('holds many connections, with TLS', { skip: withoutOpenssl }, async (context) => {

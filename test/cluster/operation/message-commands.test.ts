@@ -149,7 +149,7 @@ describe('robustmq pub and sub', () => {
     const lost = once(child.stderr as NodeJS.ReadableStream, 'data')
     await once(printed, 'data')
     await first.stop()
-    assert.match(String(await lost), /connecting again/)
+    assert.match(String(await lost), /reconnecting/)
     const second = await ServerProcess.start({ directory: own, settings: [`mqtt.tcp_port=${first.port}`] })
     endings.unshift(() => second.kill())
     const texts: string[] = []
@@ -168,11 +168,11 @@ describe('robustmq pub and sub', () => {
   it('say what is wrong, and fail', async () => {
     for (const [verb, words, code, problem] of [
       ['pub', ['-t', 'a'], 2, /pub takes one of -m TEXT, -f FILE, -s, -l, -n/],
-      ['pub', ['-t', 'a/#', '-m', 'x'], 2, /no topic to publish to/],
+      ['pub', ['-t', 'a/#', '-m', 'x'], 2, /not a valid topic/],
       ['pub', ['-t', 'a', '-m', 'x', '--retian'], 2, /did you mean --retain\?/],
       ['sub', ['-t', 'a', '-q', '3'], 2, /-q: expected one of 0, 1, 2/],
       ['sub', ['-t', 'a', '-c'], 2, /needs a client id/],
-      ['sub', ['-t', 'a', '-C', '2', '-W', '1'], 1, /0 of 2 messages came within 1 s/],
+      ['sub', ['-t', 'a', '-C', '2', '-W', '1'], 1, /0 of 2 messages arrived within 1 s/],
       ['pub', ['-t', '$SYS/a', '-m', 'x', '-q', '1'], 1, /'\$SYS\/a' is not published: not authorized/],
       ['pub', ['-t', 'a', '-m', 'x', '-p', String(node.httpPort)], 1, /does not speak MQTT/],
     ] as const) {
@@ -217,9 +217,9 @@ describe('robustmq pub and sub with enhanced authentication', () => {
     const silent = await run('pub', message).outcome
     assert.match(silent.stderr, /wrong user name or password; no password was given: -P PASSWORD/)
     const unknown = await run('pub', [...message, '-P', 'x', '--auth-method', 'OTHER', '--auth-data', 'y']).outcome
-    assert.match(unknown.stderr, /it does not know this method of authentication/)
+    assert.match(unknown.stderr, /unsupported authentication method/)
     const old = await run('pub', [...message, '-P', 'x', '-V', '3.1.1', '--auth-method', 'SCRAM-SHA-256']).outcome
-    assert.match(old.stderr, /--auth-method is of MQTT 5/)
+    assert.match(old.stderr, /--auth-method requires MQTT 5/)
     assert.equal(old.code, 2)
   })
 })

@@ -179,8 +179,8 @@ describe('failures of ctl', () => {
       ['clients show', /clients show takes CLIENT-ID/],
       ['clients list --usrname x', /did you mean --username\?/],
       ['publish a', /takes TOPIC MESSAGE/],
-      ['publish a hello world', /a text with blanks stands in quotes/],
-      ['operators create x boss', /ROLE is one of viewer, operator, admin/],
+      ['publish a hello world', /quote values that contain spaces/],
+      ['operators create x boss', /ROLE: expected one of viewer, operator, admin/],
       ['clients --limit 0', /--limit takes a number from 1/],
     ]
     for (const [line, words] of cases) {
@@ -205,7 +205,7 @@ describe('failures of ctl', () => {
     const detail = 'this is the first user. 3 are connected: send the request again with "allowAnonymous": true'
     const { run, said } = shellOf([{ status: 409, code: 'conflict', detail }])
     assert.equal(await run('users', 'create', 'ann'), 1)
-    assert.match(said.err, /3 are connected: give the command again with --allow-anonymous .* --refuse-anonymous/)
+    assert.match(said.err, /3 are connected: repeat the command with --allow-anonymous .* --refuse-anonymous/)
   })
 
   it('no answer, and an answer of something else, say where the address comes from', async () => {

@@ -53,7 +53,7 @@ describe('ctl cluster status', () => {
   it('names the groups without a leader, and fails when nobody answers', async () => {
     const cluster = new FakeCluster([1, 2])
     for (const group of cluster.groups) group.leader = 0
-    assert.match((await run(cluster, 'status')).out, /! no leader is known of group 1, 256/)
+    assert.match((await run(cluster, 'status')).out, /! no leader is known for group 1, 256/)
     for (const node of [1, 2]) cluster.down.add(node)
     const { isDone, err } = await run(cluster, 'status')
     assert.ok(!isDone)
@@ -91,7 +91,7 @@ describe('ctl cluster add', () => {
     const { isDone, err } = await run(cluster, 'add 5 h5:1 --timeout 3s')
     assert.ok(!isDone)
     assert.match(err, /waiting, in 2 of 2 groups. group 1: it has no leader/)
-    assert.match(err, /not done within 3 s. group 1: it has no leader; group 256: it has no leader. Give the same command again/)
+    assert.match(err, /not done within 3 s. group 1: it has no leader; group 256: it has no leader. Fix the cause and repeat the command/)
   })
 })
 
@@ -149,8 +149,8 @@ describe('ctl cluster promote', () => {
 
   it('of a node alone and two learners, both get their votes in one change, once both have caught up; after each step the next one is named', async () => {
     const cluster = new FakeCluster([1])
-    assert.match((await run(cluster, 'add 2 h2:1')).out, /Add a third node before .* robustmq ctl cluster promote 2 NODE/)
-    assert.match((await run(cluster, 'add 3 h3:1')).out, /nodes 2 and 3 their votes in one change: robustmq ctl cluster promote 2 3\n/)
+    assert.match((await run(cluster, 'add 2 h2:1')).out, /Add a third node first, .* robustmq ctl cluster promote 2 NODE/)
+    assert.match((await run(cluster, 'add 3 h3:1')).out, /nodes 2 and 3 in one change: robustmq ctl cluster promote 2 3\n/)
     cluster.applied.set(3, 9)
     const clock = new WaitingClock()
     clock.waits.push(() => cluster.applied.delete(3))
@@ -158,7 +158,7 @@ describe('ctl cluster promote', () => {
     assert.match(err, /node 3 has applied 9 of 10 entries/)
     assert.equal(out, 'nodes 2 and 3 vote in all groups\n')
     assert.deepEqual(cluster.changes.slice(-2), ['promote 1 2 3', 'promote 256 2 3'])
-    assert.match((await run(cluster, 'add 4 h4:1')).out, /does its work without a vote/)
+    assert.match((await run(cluster, 'add 4 h4:1')).out, /works as a learner/)
   })
 
   it('a node of the metadata alone gets no vote in logs, which it does not have', async () => {
@@ -208,7 +208,7 @@ describe('ctl cluster remove', () => {
   it('R34 is refused when too few of the others answer, and for the only voter', async () => {
     const cluster = new FakeCluster([1, 2, 3])
     cluster.down.add(2)
-    assert.match((await run(cluster, 'remove 3')).err, /without node 3, group 256 would have no majority, since node 2 does not answer/)
+    assert.match((await run(cluster, 'remove 3')).err, /without node 3, group 256 would have no quorum, since node 2 does not answer/)
     assert.match((await run(new FakeCluster([1]), 'remove 1')).err, /node 1 is the only voter of group 256/)
     assert.deepEqual(cluster.changes, [])
   })
@@ -239,7 +239,10 @@ describe('ctl cluster, and the logs of messages', () => {
     const { cluster, log } = withLog([3], [1, 2])
     log.leader = 0
     cluster.down.add(3)
-    assert.match((await run(cluster, 'remove 3')).err, /node 3 is away, and without it group 4096 would have no majority.*--lose-messages/)
+    assert.match(
+      (await run(cluster, 'remove 3')).err,
+      /node 3 is unreachable, and without it group 4096 would permanently lose quorum.*--lose-messages/,
+    )
     assert.deepEqual(cluster.changes, [])
     assert.ok((await run(cluster, 'remove 3 --lose-messages')).isDone)
     assert.deepEqual(cluster.changes, ['drop 4096', 'addLearner 1 3', 'remove 1 3', 'no address 3'])
@@ -253,7 +256,7 @@ describe('ctl cluster, and the logs of messages', () => {
     cluster.groups.push({ group: 0x1001, leader: 0, voters: [9], learners: [1], commit: 0, votesMax: 1 })
     const clock = new WaitingClock()
     clock.waits.push(() => void log.learners.push(4))
-    assert.match((await run(cluster, 'add 4 h4:1', clock)).err, /group 4096: it has not let node 4 in yet/)
+    assert.match((await run(cluster, 'add 4 h4:1', clock)).err, /group 4096: it has not added node 4 yet/)
     clock.waits.push(() => void log.voters.push(4))
     assert.match((await run(cluster, 'promote 4', clock)).err, /group 4096: 3 of 5 nodes vote/)
   })

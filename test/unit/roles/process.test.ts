@@ -131,7 +131,7 @@ describe('robustmq', () => {
     const nagging = setInterval(() => run.child.kill('SIGTERM'), 50)
     assert.equal(await run.exited, 1)
     clearInterval(nagging)
-    assert.match(run.stderr, /SIGTERM while stopping: ended at once/)
+    assert.match(run.stderr, /SIGTERM while stopping: exiting immediately/)
   })
 
   for (const [what, statement] of [

@@ -92,7 +92,7 @@ describe('robustmq: reload', () => {
     await ready(run)
     await writeFile(file, text('debug', await freePort()))
     run.child.kill('SIGHUP')
-    await logged(run, /warn {2}configuration: http_port changes with the next start\n.*configuration: reloaded changed=log\.level\n/)
+    await logged(run, /warn {2}configuration: http_port takes effect after a restart\n.*configuration: reloaded changed=log\.level\n/)
     assert.doesNotMatch(run.stderr, / debug /)
     run.child.kill('SIGTERM')
     assert.equal(await run.exited, 0, run.stderr)

@@ -1,45 +1,40 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about who may connect by MQTT, and what they may do.
+// Commands for users, ACL rules and bans.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const USER = operand('USERNAME', 'path.username', 'Name of the user')
-const HASH = option('password-hash HASH', 'body.passwordHash', 'In place of a password, as robustmq --hash-password writes it')
+const HASH = option('password-hash HASH', 'body.passwordHash', 'Use a hash from robustmq --hash-password instead of a password')
 const KIND = ['client-id', 'username', 'address']
 
 export const ACCESS_COMMANDS: readonly Command[] = [
-  command('users list', 'GET /users', 'List users of MQTT', {
+  command('users list', 'GET /users', 'List MQTT users', {
     options: [option('username TEXT', 'query.username', 'Only users whose name contains TEXT')],
     columns: columns('USERNAME username', 'SUPERUSER superuser flag', 'SOURCE source'),
   }),
-  command('users create', 'POST /users', 'Create a user of MQTT; the password is asked for', {
+  command('users create', 'POST /users', 'Create an MQTT user; prompts for the password', {
     operands: [{ ...USER, key: 'body.username' }],
     options: [
-      option('superuser', 'body.superuser', 'No rule concerns a superuser'),
+      option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
       HASH,
-      option('allow-anonymous', 'body.allowAnonymous', 'With the first user: clients without a user name are let in as before'),
-      option(
-        'refuse-anonymous',
-        'body.allowAnonymous',
-        'With the first user: clients without a user name are refused, and disconnected',
-        'no',
-      ),
+      option('allow-anonymous', 'body.allowAnonymous', 'With the first user: keep accepting anonymous clients'),
+      option('refuse-anonymous', 'body.allowAnonymous', 'With the first user: refuse and disconnect anonymous clients', 'no'),
     ],
     secrets: [{ to: 'body.password', prompt: 'Password of the new user', isNew: true, unless: 'body.passwordHash' }],
   }),
-  command('users update', 'PUT /users/{username}', 'Change the password or role of a user of MQTT', {
+  command('users update', 'PUT /users/{username}', 'Change the password or role of an MQTT user', {
     operands: [USER],
     options: [
-      option('password', 'body.password', 'Ask for a new password', 'secret'),
+      option('password', 'body.password', 'Prompt for a new password', 'secret'),
       HASH,
-      option('superuser', 'body.superuser', 'No rule concerns this user any more'),
-      option('no-superuser', 'body.superuser', 'Rules concern this user', 'no'),
+      option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
+      option('no-superuser', 'body.superuser', 'Apply ACL rules to the user', 'no'),
     ],
   }),
-  command('users delete', 'DELETE /users/{username}', 'Delete a user of MQTT; its clients are disconnected', {
+  command('users delete', 'DELETE /users/{username}', 'Delete an MQTT user; its clients are disconnected', {
     operands: [USER],
     done: 'user {username} is deleted',
   }),
-  command('rules list', 'GET /rules', 'List access rules in the order in which they are looked at; the first that matches decides', {
+  command('rules list', 'GET /rules', 'List ACL rules in evaluation order; the first match decides', {
     columns: columns(
       'NAME name',
       'ORDER order number',
@@ -54,10 +49,10 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'SOURCE source',
     ),
   }),
-  command('rules set', 'PUT /rules/{name}', 'Set or change an access rule: rules set r1 deny publish "plant/#" --user ann', {
+  command('rules set', 'PUT /rules/{name}', 'Set or change an ACL rule: rules set r1 deny publish "plant/#" --user ann', {
     operands: [
       operand('NAME', 'path.name', 'Name of the rule: letters, digits, ".", "_" and "-"'),
-      operand('allow|deny', 'body.permission', 'What it does', ['allow', 'deny']),
+      operand('allow|deny', 'body.permission', 'Permission', ['allow', 'deny']),
       operand('ACTION', 'body.action', 'publish, subscribe or all', ['publish', 'subscribe', 'all']),
       {
         ...operand('TOPIC...', 'body.topics', 'Topic filters; %u is the user name, %c the client id. All topics when left out', 'list'),
@@ -65,7 +60,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       },
     ],
     options: [
-      option('order NUMBER', 'body.order', 'Lower ones are looked at first (default 0)', 'number'),
+      option('order NUMBER', 'body.order', 'Lower numbers are evaluated first (default 0)', 'number'),
       option('user NAME', 'body.users', 'Only for this user; may be repeated', 'list'),
       option('client-id ID', 'body.clientIds', 'Only for this client; may be repeated', 'list'),
       option('ip NETWORK', 'body.ip', 'Only from this address or network; may be repeated', 'list'),
@@ -75,24 +70,24 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     ],
     done: 'rule {name} is in force',
   }),
-  command('rules delete', 'DELETE /rules/{name}', 'Delete an access rule', {
+  command('rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
     operands: [operand('NAME', 'path.name', 'Name of the rule')],
     done: 'rule {name} is deleted',
   }),
-  command('bans list', 'GET /bans', 'List who is kept out', {
+  command('bans list', 'GET /bans', 'List bans', {
     columns: columns('KIND kind', 'VALUE value', 'UNTIL until time', 'REASON reason', 'BY by', 'CREATED createdAt time'),
   }),
-  command('bans create', 'POST /bans', 'Keep clients out; those that are connected are disconnected', {
+  command('bans create', 'POST /bans', 'Ban clients and disconnect them', {
     operands: [
       operand('KIND', 'body.kind', 'client-id, username or address', KIND),
       operand('VALUE', 'body.value', 'Client id, user name, address, or network as 192.0.2.0/24'),
     ],
     options: [
-      option('reason TEXT', 'body.reason', 'Why'),
-      option('until TIME', 'body.until', 'Its end, as 2026-12-31T00:00:00Z; without it there is none'),
+      option('reason TEXT', 'body.reason', 'Reason for the ban'),
+      option('until TIME', 'body.until', 'Expiry, such as 2026-12-31T00:00:00Z (default never)'),
     ],
   }),
-  command('bans delete', 'DELETE /bans/{kind}/{value}', 'End a ban', {
+  command('bans delete', 'DELETE /bans/{kind}/{value}', 'Lift a ban', {
     operands: [
       operand('KIND', 'path.kind', 'client-id, username or address', KIND),
       operand('VALUE', 'path.value', 'As `bans list` shows it'),

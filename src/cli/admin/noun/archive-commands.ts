@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about archives.
+// Commands for archives.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const ARCHIVE_COLUMNS = columns(
@@ -16,27 +16,25 @@ const ARCHIVE_COLUMNS = columns(
   'ERROR error',
 )
 
-/** Asks no node, and is carried out by the program that has the disk. */
+/** Runs locally, without the admin API. */
 export const ARCHIVE_RESTORE = command(
   'archive restore',
   '',
-  'Make an empty data_path that of the first node of a new cluster, from the archives that its configuration names',
+  'Restore the first node of a new cluster from the configured archives into an empty data_path',
   {
-    operands: [
-      { ...operand('CONFIG', 'local.file', 'Configuration of the node that is to be, with its [[archive]] tables'), isOptional: true },
-    ],
+    operands: [{ ...operand('CONFIG', 'local.file', 'Configuration of the new node, with its [[archive]] tables'), isOptional: true }],
     options: [
-      option('cluster NAME', 'local.cluster', 'Which cluster, when several have written to the archives'),
-      option('check', 'local.check', 'Only say what would be restored, and what is missing'),
+      option('cluster NAME', 'local.cluster', 'Cluster to restore, if the archives hold several'),
+      option('check', 'local.check', 'Only report what would be restored, and what is missing'),
     ],
   },
 )
 
 export const ARCHIVE_COMMANDS: readonly Command[] = [
-  command('archive list', 'GET /archives', 'List the archives: what is in them, what waits for them, and the last snapshot', {
+  command('archive list', 'GET /archives', 'List archives with their size, backlog and last snapshot', {
     columns: ARCHIVE_COLUMNS,
   }),
-  command('archive snapshot', 'POST /archives/snapshot', 'Pack all that waits and write a snapshot: then the archives have everything', {
+  command('archive snapshot', 'POST /archives/snapshot', 'Archive the backlog and write a metadata snapshot', {
     columns: ARCHIVE_COLUMNS,
   }),
   ARCHIVE_RESTORE,

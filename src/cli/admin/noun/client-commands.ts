@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about clients, their sessions, and messages.
+// Commands for clients, sessions, subscriptions and messages.
 import { AGGREGATES } from '#contract/client/search-client'
 import type { Option } from '../../options.ts'
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const CLIENT = operand('CLIENT-ID', 'path.clientId', 'Id of the client')
-export const NODE = option('node NODE', 'query.node', 'Only of this node', 'number')
-const OF_CLIENT = option('client-id ID', 'query.clientId', 'Only of this client')
-const FROM_ADDRESS = option('address HOST', 'query.address', 'Only of clients that connect from HOST')
+export const NODE = option('node NODE', 'query.node', 'Only this node', 'number')
+const OF_CLIENT = option('client-id ID', 'query.clientId', 'Only this client')
+const FROM_ADDRESS = option('address HOST', 'query.address', 'Only clients that connect from HOST')
 const RETAINED_TOPIC = operand('TOPIC', 'path.topic', 'Topic')
 const PAYLOAD = option('payload FORM', 'query.payload', 'How payloads are shown', ['auto', 'text', 'json', 'hex', 'base64'])
 
@@ -76,11 +76,11 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     operands: [operand('ID', 'path.id', 'As shown in the list')],
     done: 'the connection {id} is closed',
   }),
-  command('sessions list', 'GET /sessions', 'List sessions, also of clients that are away', {
+  command('sessions list', 'GET /sessions', 'List sessions, including those of offline clients', {
     shows: 'pages',
     options: [
       clientIdWith('Only sessions whose client id contains TEXT'),
-      option('away', 'query.connected', 'Only those whose client is away', 'no'),
+      option('away', 'query.connected', 'Only offline sessions', 'no'),
     ],
     columns: columns(
       'CLIENT clientId',
@@ -91,8 +91,8 @@ export const CLIENT_COMMANDS: readonly Command[] = [
       'NODE node number',
     ),
   }),
-  command('sessions show', 'GET /sessions/{clientId}', 'Show a session: subscriptions, and how many messages wait', { operands: [CLIENT] }),
-  command('sessions end', 'DELETE /sessions/{clientId}', 'End a session, with the messages that wait for it', {
+  command('sessions show', 'GET /sessions/{clientId}', 'Show a session with its subscriptions and backlog', { operands: [CLIENT] }),
+  command('sessions end', 'DELETE /sessions/{clientId}', 'Delete a session and its queued messages', {
     operands: [CLIENT],
     done: 'the session of {clientId} is ended',
   }),
@@ -108,12 +108,16 @@ export const DIAGNOSIS_COMMANDS: readonly Command[] = [
 ]
 
 export const SUBSCRIPTION_COMMANDS: readonly Command[] = [
-  command('subscriptions list', 'GET /subscriptions', 'List subscriptions, also of clients that are away', {
+  command('subscriptions list', 'GET /subscriptions', 'List subscriptions, including those of offline clients', {
     shows: 'pages',
     options: [
       OF_CLIENT,
-      option('filter FILTER', 'query.filter', 'Only with exactly this filter; $share/GROUP/FILTER shows the members of a shared group'),
-      option('topic TOPIC', 'query.topic', 'Only those that get the messages of this topic'),
+      option(
+        'filter FILTER',
+        'query.filter',
+        'Only with exactly this filter; $share/GROUP/FILTER shows the members of a shared subscription',
+      ),
+      option('topic TOPIC', 'query.topic', 'Only subscriptions that match this topic'),
     ],
     columns: columns(
       'CLIENT clientId',
@@ -124,7 +128,7 @@ export const SUBSCRIPTION_COMMANDS: readonly Command[] = [
       'NODE node number',
     ),
   }),
-  command('shared-groups list', 'GET /shared-groups', 'List shared groups, with how many messages wait for them', {
+  command('shared-groups list', 'GET /shared-groups', 'List shared subscriptions and their backlog', {
     shows: 'pages',
     columns: columns(
       'GROUP group',
@@ -136,7 +140,7 @@ export const SUBSCRIPTION_COMMANDS: readonly Command[] = [
       'MORE waiting.isMore flag',
     ),
   }),
-  command('slow-subscriptions list', 'GET /slow-subscriptions', 'List the clients to which messages take longest', {
+  command('slow-subscriptions list', 'GET /slow-subscriptions', 'List the subscribers with the highest delivery latency', {
     shows: 'pages',
     columns: columns(
       'CLIENT clientId',
@@ -165,26 +169,22 @@ export const TRAFFIC_COMMANDS: readonly Command[] = [
 ]
 
 export const EVENT_COMMANDS: readonly Command[] = [
-  command('events', 'GET /events', 'Follow what happens to clients and sessions, until Ctrl-C', {
+  command('events', 'GET /events', 'Stream client and session events until Ctrl-C', {
     shows: 'events',
     options: [
       OF_CLIENT,
-      option(
-        'kind KIND,...',
-        'query.kind',
-        'Only of these kinds: client_connected, client_disconnected, refused, message_dropped and others',
-      ),
+      option('kind KIND,...', 'query.kind', 'Only these kinds: client_connected, client_disconnected, refused, message_dropped and others'),
       NODE,
     ],
     columns: columns('_ time time', 'node node', '_ kind', '_ clientId', '_ details'),
   }),
-  command('trace', 'GET /trace', 'Show the packets of a client, an address or a topic as they come and go', {
+  command('trace', 'GET /trace', 'Stream the packets of a client, an address or a topic', {
     shows: 'events',
     options: [
       OF_CLIENT,
       FROM_ADDRESS,
       option('topic FILTER', 'query.topic', 'Only messages whose topic matches'),
-      option('minutes NUMBER', 'query.minutes', 'When it ends by itself (default 5, at most 60)', 'number'),
+      option('minutes NUMBER', 'query.minutes', 'Duration of the trace (default 5, at most 60)', 'number'),
       NODE,
     ],
     columns: columns(
@@ -212,17 +212,17 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     operands: [operand('TOPIC', 'body.topic', 'Topic'), operand('MESSAGE', 'body.payload', 'Payload')],
     options: [
       option('qos QOS', 'body.qos', '0, 1 or 2 (default 0)', 'number'),
-      option('retain', 'body.retain', 'Keep it for later subscribers; an empty message removes the one that is kept'),
-      option('expiry SECONDS', 'body.expiry', 'Nobody gets it after so long', 'number'),
+      option('retain', 'body.retain', 'Retain the message; an empty payload clears the retained message'),
+      option('expiry SECONDS', 'body.expiry', 'Message Expiry Interval', 'number'),
       option('encoding FORM', 'body.payloadEncoding', 'hex or base64 for a payload that is not text', ['plain', 'text', 'hex', 'base64']),
-      option('content-type TYPE', 'body.properties.contentType', 'What the payload is'),
-      option('response-topic TOPIC', 'body.properties.responseTopic', 'Where an answer is expected'),
-      option('correlation-data BASE64', 'body.properties.correlationData', 'What an answer is to repeat'),
-      option('user-property NAME=VALUE', 'body.properties.userProperties', 'May be repeated', 'pairs'),
+      option('content-type TYPE', 'body.properties.contentType', 'Content Type'),
+      option('response-topic TOPIC', 'body.properties.responseTopic', 'Response Topic'),
+      option('correlation-data BASE64', 'body.properties.correlationData', 'Correlation Data'),
+      option('user-property NAME=VALUE', 'body.properties.userProperties', 'User Property; may be repeated', 'pairs'),
     ],
     done: 'published to {topic}',
   }),
-  command('messages list', 'GET /messages', 'Look at stored messages', {
+  command('messages list', 'GET /messages', 'List stored messages', {
     shows: 'pages',
     isEndless: true,
     isImplied: true,
@@ -236,21 +236,21 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     options: [
       START,
       END,
-      option('order FIRST', 'query.order', 'Which come first (default newest, with --from oldest)', ['newest', 'oldest']),
+      option('order FIRST', 'query.order', 'Sort order (default newest, with --from oldest)', ['newest', 'oldest']),
       PAYLOAD,
     ],
     columns: MESSAGE_COLUMNS,
   }),
-  command('messages series', 'GET /series', 'Count stored messages, or sum up a value of them, by interval', {
+  command('messages series', 'GET /series', 'Count stored messages, or aggregate a value, by interval', {
     shows: 'series',
     operands: [TOPICS],
     options: [
       option('from TIME', 'query.from', `As ${TIMES} (default an hour before --to)`),
       END,
       option('every DURATION', 'query.every', 'Length of the intervals, such as 30s or 1d'),
-      option('where CONDITION', 'query.where', "Only messages that meet it: 'payload.temp > 30'"),
-      option('value EXPRESSION', 'query.value', 'A number of each message: payload.temp'),
-      option('fn FUNCTION', 'query.fn', 'What is made of the values (default avg, without --value count)', AGGREGATES),
+      option('where CONDITION', 'query.where', "Only messages that match: 'payload.temp > 30'"),
+      option('value EXPRESSION', 'query.value', 'Numeric value to aggregate: payload.temp'),
+      option('fn FUNCTION', 'query.fn', 'Aggregate function (default avg, without --value count)', AGGREGATES),
       option('by WHAT', 'query.by', 'A series for each topic', ['topic']),
     ],
     columns: columns('TIME time time', 'TOPIC topic', 'VALUE value number', 'MESSAGES count number'),
@@ -268,7 +268,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     operands: [RETAINED_TOPIC],
     done: 'the retained message of {topic} is removed',
   }),
-  command('delayed list', 'GET /delayed', 'List messages that are to be published later', {
+  command('delayed list', 'GET /delayed', 'List delayed messages', {
     shows: 'pages',
     columns: columns('ID id', 'TOPIC topic', 'DUE dueAt time', 'CLIENT clientId', 'QOS qos number', 'BYTES bytes bytes'),
   }),

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about connectors, which carry messages to and from other systems.
+// Commands for connectors and their dead letters.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
 const KEYS = 'Keys of a [[connector]] table of the configuration'
 
 export const CONNECTOR_COMMANDS: readonly Command[] = [
-  command('connectors list', 'GET /connectors', 'List connectors, which carry messages to and from other systems: state, lag, rate', {
+  command('connectors list', 'GET /connectors', 'List connectors with their state, lag and rate', {
     columns: columns(
       'NAME name',
       'TYPE type',
@@ -28,28 +28,28 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     'Create or change a connector: connectors set hook type=http filter=plant/# url=https://example.org/in',
     { operands: [NAME, operand('KEY=VALUE...', 'body.settings', KEYS, 'table')] },
   ),
-  command('connectors pause', 'POST /connectors/{name}/pause', 'Pause a connector; messages wait for it in the logs', { operands: [NAME] }),
-  command('connectors resume', 'POST /connectors/{name}/resume', 'Resume a connector, or let it try again now', { operands: [NAME] }),
-  command('connectors dead-letters', 'GET /connectors/{name}/dead-letters', 'List messages that the target has refused, the newest first', {
+  command('connectors pause', 'POST /connectors/{name}/pause', 'Pause a connector; its backlog stays in the logs', { operands: [NAME] }),
+  command('connectors resume', 'POST /connectors/{name}/resume', 'Resume a connector, or retry immediately', { operands: [NAME] }),
+  command('connectors dead-letters', 'GET /connectors/{name}/dead-letters', 'List dead letters, newest first', {
     operands: [NAME],
-    options: [option('limit N', 'query.limit', 'How many at most (default 100)', 'number')],
+    options: [option('limit N', 'query.limit', 'Maximum number of entries (default 100)', 'number')],
     columns: columns('ID id', 'REFUSED refusedAt time', 'TOPIC topic', 'PAYLOAD payload', 'REASON reason'),
   }),
-  command('connectors replay', 'POST /connectors/{name}/replay', 'Send refused messages through the connector again: one, or all', {
-    operands: [NAME, { ...operand('ID', 'body.id', 'Id of the message; without it, all'), isOptional: true }],
+  command('connectors replay', 'POST /connectors/{name}/replay', 'Replay one dead letter, or all', {
+    operands: [NAME, { ...operand('ID', 'body.id', 'Id of the dead letter (default all)'), isOptional: true }],
   }),
   command('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
     operands: [NAME],
     done: 'the connector {name} is deleted',
   }),
-  command('connectors preview', 'POST /connector-preview', 'Show what a message would become, and send nothing', {
+  command('connectors preview', 'POST /connector-preview', 'Preview the output for a message without sending it', {
     operands: [operand('KEY=VALUE...', 'body.settings', KEYS, 'table')],
     options: [
       option('topic TOPIC', 'body.topic', 'Topic of the message (default test)'),
       option('payload TEXT', 'body.payload', 'Payload of the message'),
     ],
   }),
-  command('connectors types', 'GET /connector-types', 'List the systems that messages can be carried to, or come from', {
+  command('connectors types', 'GET /connector-types', 'List sink and source types', {
     columns: columns('TYPE type', 'SUMMARY summary'),
   }),
 ]

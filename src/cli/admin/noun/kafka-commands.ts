@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about Kafka topics and consumer groups.
+// Commands for Kafka topics, consumer groups and connections.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
@@ -13,12 +13,12 @@ const OFFSETS = columns(
   'COMMITTED committedAt ago',
   'MEMBER memberId',
 )
-const SETTINGS_TEXT = 'Settings by the names that Kafka has for them'
+const SETTINGS_TEXT = 'Kafka topic configs, such as retention.ms'
 
 export const KAFKA_COMMANDS: readonly Command[] = [
   command('kafka-topics list', 'GET /kafka/topics', 'List Kafka topics and views', {
     shows: 'pages',
-    options: [option('contains TEXT', 'query.contains', 'Only those with this in their name')],
+    options: [option('contains TEXT', 'query.contains', 'Only topics whose name contains TEXT')],
     columns: columns(
       'TOPIC name',
       'PARTITIONS partitions number',
@@ -58,19 +58,19 @@ export const KAFKA_COMMANDS: readonly Command[] = [
   command('kafka-topics set', 'PATCH /kafka/topics/{name}', 'Change settings of a topic: kafka-topics set orders cleanup.policy=compact', {
     operands: [TOPIC, operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table')],
   }),
-  command('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Give settings of a topic their usual values again', {
+  command('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Reset topic settings to their defaults', {
     operands: [TOPIC, operand('KEY...', 'body.settings', SETTINGS_TEXT, 'absent')],
   }),
-  command('kafka-topics grow', 'PATCH /kafka/topics/{name}', 'Add partitions to a topic; keys then go to other partitions than before', {
-    operands: [TOPIC, operand('PARTITIONS', 'body.partitions', 'How many there are to be', 'number')],
+  command('kafka-topics grow', 'PATCH /kafka/topics/{name}', 'Add partitions to a topic; this changes the partition of existing keys', {
+    operands: [TOPIC, operand('PARTITIONS', 'body.partitions', 'New partition count', 'number')],
   }),
   command('kafka-topics delete', 'DELETE /kafka/topics/{name}', 'Delete a topic with all its messages', {
     operands: [TOPIC],
     done: 'the topic {name} is deleted',
   }),
-  command('kafka-groups list', 'GET /kafka/groups', 'List consumer groups, with how far they are behind', {
+  command('kafka-groups list', 'GET /kafka/groups', 'List consumer groups and their lag', {
     shows: 'pages',
-    options: [option('topic TOPIC', 'query.topic', 'Only those with offsets in this topic')],
+    options: [option('topic TOPIC', 'query.topic', 'Only groups with offsets in this topic')],
     columns: columns(
       'GROUP name',
       'STATE state',
@@ -88,7 +88,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
   command('kafka-groups reset', 'POST /kafka/groups/{name}/reset', 'Set the offsets of a group without members', {
     operands: [GROUP, operand('TO', 'body.to', 'earliest, latest, an offset, or a time as 2026-01-31T09:30:00Z')],
     options: [
-      option('topic TOPIC', 'body.topic', 'Only in this topic; a group that is not there is created'),
+      option('topic TOPIC', 'body.topic', 'Only in this topic; creates the group if it does not exist'),
       option('partition NUMBER', 'body.partitions', 'Only in this partition of the topic; may be repeated', 'numbers'),
     ],
     columns: OFFSETS,
@@ -99,10 +99,10 @@ export const KAFKA_COMMANDS: readonly Command[] = [
   }),
   command('kafka-connections list', 'GET /kafka/connections', 'List the connections of Kafka clients', {
     shows: 'pages',
-    options: [option('client-id TEXT', 'query.clientId', 'Only those whose client id has this text')],
+    options: [option('client-id TEXT', 'query.clientId', 'Only connections whose client id contains TEXT')],
     columns: columns('ID id', 'CLIENT clientId', 'USER username', 'ADDRESS address', 'LISTENER listener', 'CONNECTED connectedAt ago'),
   }),
-  command('kafka-connections kick', 'DELETE /kafka/connections/{id}', 'Close a connection of a Kafka client, which will open another', {
+  command('kafka-connections kick', 'DELETE /kafka/connections/{id}', 'Close a Kafka connection; the client may reconnect', {
     operands: [operand('ID', 'path.id', 'As the list shows it')],
     done: 'the connection {id} is closed',
   }),

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about the node that answers, where messages are stored, and who may use the admin API.
+// Commands for storage, nodes, configuration, operators and API keys.
 
 import { type Command, columns, command, operand, option } from '../command.ts'
 import { NODE } from './client-commands.ts'
 
-const OTHER_NODE = option('node NODE', 'query.node', 'Of this node, in place of the one that answers', 'number')
+const OTHER_NODE = option('node NODE', 'query.node', 'Target node (default: the node that receives the request)', 'number')
 const TOPIC = operand('TOPIC', 'path.topic', 'Topic')
 const TOPIC_COLUMNS = columns('TOPIC topic', 'STORAGE storage', 'MODEL model', 'LOG log number', 'LAST_OFFSET lastOffset number')
 const SETTINGS_NAME = operand('NAME', 'path.name', 'Name of the settings: letters, digits, ".", "_" and "-"')
@@ -15,7 +15,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     options: [option('filter FILTER', 'query.filter', 'Only topics that match')],
     columns: TOPIC_COLUMNS,
   }),
-  command('topics show', 'GET /topics/{topic}', 'Show where the messages of a topic are, and how many', {
+  command('topics show', 'GET /topics/{topic}', 'Show the storage and message count of a topic', {
     operands: [TOPIC],
     columns: [...TOPIC_COLUMNS, ...columns('MESSAGES stored.messages number', 'SIZE stored.bytes bytes', 'MORE stored.isMore flag')],
   }),
@@ -23,31 +23,31 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     operands: [TOPIC],
     done: 'the messages of {topic} are deleted',
   }),
-  command('topic-settings list', 'GET /topic-settings', 'List settings of topics that were made at run time', {
+  command('topic-settings list', 'GET /topic-settings', 'List topic settings created at runtime', {
     columns: columns('NAME name', 'ORDER order number', 'SETTINGS settings'),
   }),
   command(
     'topic-settings set',
     'PUT /topic-settings/{name}',
-    'Set how long messages are kept and where: topic-settings set s filter=sensors/# max_age=1h',
+    'Set retention and storage: topic-settings set s filter=sensors/# max_age=1h',
     {
       operands: [
         SETTINGS_NAME,
         operand(
           'KEY=VALUE...',
           'body.settings',
-          'Keys of a [[topic]] table, such as archive or keep_local; filter says for which topics',
+          'Keys of a [[topic]] table, such as archive or keep_local; filter selects the topics',
           'table',
         ),
       ],
-      options: [option('order NUMBER', 'body.order', 'Of several settings that match a topic, the lowest decides (default 0)', 'number')],
+      options: [option('order NUMBER', 'body.order', 'If several settings match a topic, the lowest order wins (default 0)', 'number')],
     },
   ),
   command('topic-settings delete', 'DELETE /topic-settings/{name}', 'Remove settings of topics', {
     operands: [SETTINGS_NAME],
     done: 'the settings {name} are removed',
   }),
-  command('logs list', 'GET /logs', 'List the logs of all nodes, and damage in them', {
+  command('logs list', 'GET /logs', 'List the logs of all nodes and any corrupt ranges', {
     options: [NODE],
     columns: columns(
       'NODE node number',
@@ -63,11 +63,11 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       'TOPIC topic',
     ),
   }),
-  command('logs remove-damaged', 'DELETE /logs/{log}/damaged', 'Give up damaged messages, so that those who wait for them go on', {
+  command('logs remove-damaged', 'DELETE /logs/{log}/damaged', 'Discard corrupt messages to unblock their consumers', {
     operands: [
       operand('LOG', 'path.log', 'As `logs list` shows it', 'number'),
-      operand('FROM', 'query.from', 'First damaged offset', 'number'),
-      operand('TO', 'query.to', 'Offset after the last damaged one', 'number'),
+      operand('FROM', 'query.from', 'First corrupt offset', 'number'),
+      operand('TO', 'query.to', 'Offset after the last corrupt one', 'number'),
     ],
     options: [OTHER_NODE],
   }),
@@ -75,12 +75,12 @@ export const STORAGE_COMMANDS: readonly Command[] = [
 
 const SETTING_COLUMNS = columns('KEY path', 'VALUE value', 'SOURCE source', 'AFTER_RESTART next')
 const ROLE = ['viewer', 'operator', 'admin']
-const ROLE_TEXT = 'viewer looks; operator also acts on clients and messages; admin also changes who may do what'
+const ROLE_TEXT = 'viewer is read-only; operator also manages clients and messages; admin also manages permissions'
 const OPERATOR = operand('USERNAME', 'path.username', 'Name of the operator')
 const KEY_NAME = 'Name of the key'
 
 export const NODE_COMMANDS: readonly Command[] = [
-  command('nodes list', 'GET /nodes', 'List all nodes of the cluster: whether they are ready, clients, warnings', {
+  command('nodes list', 'GET /nodes', 'List all nodes of the cluster: readiness, clients, warnings', {
     columns: columns(
       'NODE nodeId number',
       'ANSWERS answers flag',
@@ -96,11 +96,11 @@ export const NODE_COMMANDS: readonly Command[] = [
     ),
   }),
   command('node show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', { options: [OTHER_NODE] }),
-  command('node stats', 'GET /stats', 'Count clients, sessions, messages and bytes of all nodes; --watch shows them grow', {
+  command('node stats', 'GET /stats', 'Count clients, sessions, messages and bytes of all nodes', {
     options: [NODE],
   }),
-  command('alarms list', 'GET /alarms', 'List the alarms of all nodes: what is wrong, and since when', {
-    options: [option('cleared', 'query.cleared', 'The last ones that are over, in place of those that last', 'flag'), NODE],
+  command('alarms list', 'GET /alarms', 'List the active alarms of all nodes', {
+    options: [option('cleared', 'query.cleared', 'List recently cleared alarms instead', 'flag'), NODE],
     columns: columns(
       'ALARM name',
       'NODE node number',
@@ -119,47 +119,50 @@ export const NODE_COMMANDS: readonly Command[] = [
     options: [OTHER_NODE],
     columns: SETTING_COLUMNS,
   }),
-  command('config set', 'PATCH /config', 'Set keys for all nodes, at once: config set mqtt.max_packet_size=2MiB', {
-    operands: [operand('KEY=VALUE...', 'body.values', 'As in the configuration file, which it comes before', 'table')],
+  command('config set', 'PATCH /config', 'Set keys on all nodes at runtime: config set mqtt.max_packet_size=2MiB', {
+    operands: [operand('KEY=VALUE...', 'body.values', 'Keys and values that override the configuration file', 'table')],
   }),
-  command('config unset', 'PATCH /config', 'Let the configuration of each node decide again', {
+  command('config unset', 'PATCH /config', 'Remove runtime overrides', {
     operands: [operand('KEY...', 'body.values', 'Keys that were set by `config set`', 'absent')],
   }),
-  command('config history', 'GET /config/history', 'List what was set by `config set`, by whom and when; the last 100 changes', {
+  command('config history', 'GET /config/history', 'List the last 100 runtime changes, with author and time', {
     columns: columns('VERSION version number', 'CHANGED changedAt time', 'BY changedBy', 'FROM address', 'SET values'),
   }),
-  command('config rollback', 'POST /config/rollback', 'Set everything as it was in a version of the history; 0 is before the first', {
+  command('config rollback', 'POST /config/rollback', 'Roll the runtime settings back to a version; 0 removes all overrides', {
     operands: [operand('VERSION', 'body.version', 'As `config history` shows it', 'number')],
   }),
   command('backup', 'GET /backup', 'Back up the whole cluster into one file, while it runs; robustmq restore reads it', {
     shows: 'backup',
-    operands: [operand('FILE', 'local.file', 'A new file here, or a directory for it')],
-    options: [option('as-it-is', 'query.asItIs', 'Take what the node has when a majority of the nodes is lost')],
+    operands: [operand('FILE', 'local.file', 'Local file to create, or a directory for it')],
+    options: [option('as-it-is', 'query.asItIs', 'Back up the local data of the node after a loss of quorum')],
   }),
-  command('log-level show', 'GET /log-level', 'Show which log lines are written', { options: [OTHER_NODE] }),
-  command('log-level set', 'PUT /log-level', 'Change which log lines are written, until the next reload or start', {
+  command('log-level show', 'GET /log-level', 'Show the log level', { options: [OTHER_NODE] }),
+  command('log-level set', 'PUT /log-level', 'Change the log level until the next reload or start', {
     operands: [operand('LEVEL', 'body.level', 'debug, info, warn or error', ['debug', 'info', 'warn', 'error'])],
     options: [OTHER_NODE],
   }),
 ]
 
 export const OPERATOR_COMMANDS: readonly Command[] = [
-  command('operators list', 'GET /operators', 'List who may use the admin API; these are no users of MQTT', {
+  command('operators list', 'GET /operators', 'List admin API operators, which are separate from MQTT users', {
     columns: columns('USERNAME username', 'ROLE role', 'CREATED createdAt time'),
   }),
-  command('operators create', 'POST /operators', 'Create an operator; the password is asked for', {
+  command('operators create', 'POST /operators', 'Create an operator; prompts for the password', {
     operands: [operand('USERNAME', 'body.username', 'Name of the operator'), operand('ROLE', 'body.role', ROLE_TEXT, ROLE)],
     secrets: [{ to: 'body.password', prompt: 'Password of the new operator', isNew: true }],
   }),
   command('operators update', 'PUT /operators/{username}', 'Change the role or password of an operator', {
     operands: [OPERATOR],
-    options: [option('role ROLE', 'body.role', ROLE_TEXT, ROLE), option('password', 'body.password', 'Ask for a new password', 'secret')],
+    options: [
+      option('role ROLE', 'body.role', ROLE_TEXT, ROLE),
+      option('password', 'body.password', 'Prompt for a new password', 'secret'),
+    ],
   }),
   command('operators delete', 'DELETE /operators/{username}', 'Delete an operator', {
     operands: [OPERATOR],
     done: 'operator {username} is deleted',
   }),
-  command('api-keys list', 'GET /api-keys', 'List API keys, by which programs use the admin API', {
+  command('api-keys list', 'GET /api-keys', 'List API keys', {
     columns: columns('NAME name', 'ROLE role', 'CREATED createdAt time', 'EXPIRES expiresAt time', 'DESCRIPTION description'),
   }),
   command('api-keys create', 'POST /api-keys', 'Create an API key; its secret is shown once', {
@@ -168,8 +171,8 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
       operand('ROLE', 'body.role', `${ROLE_TEXT}; ingest only sends messages by HTTP`, [...ROLE, 'ingest']),
     ],
     options: [
-      option('description TEXT', 'body.description', 'What it is for'),
-      option('expires-at TIME', 'body.expiresAt', 'Its end, as 2026-12-31T00:00:00Z; without it there is none'),
+      option('description TEXT', 'body.description', 'Purpose of the key'),
+      option('expires-at TIME', 'body.expiresAt', 'Expiry, such as 2026-12-31T00:00:00Z (default never)'),
     ],
   }),
   command('api-keys delete', 'DELETE /api-keys/{name}', 'Delete an API key', {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about the schemas that payloads of some topics have to fit.
+// Commands for payload schemas.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the schema: letters, digits, ".", "_" and "-"')
 
 export const SCHEMA_COMMANDS: readonly Command[] = [
-  command('schemas list', 'GET /schemas', 'List schemas of payloads', {
+  command('schemas list', 'GET /schemas', 'List payload schemas', {
     columns: columns(
       'NAME name',
       'TYPE type',
@@ -26,10 +26,10 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
       operand('FILE', 'body.schema', 'File with the schema', 'file'),
     ],
   }),
-  command('schemas check', 'POST /schemas/{name}/check', 'Say whether a payload fits a schema, and publish nothing', {
+  command('schemas check', 'POST /schemas/{name}/check', 'Validate a payload against a schema without publishing it', {
     operands: [NAME, operand('PAYLOAD', 'body.payload', 'The payload')],
     options: [
-      option('encoding FORM', 'body.payloadEncoding', 'How the payload is written here: plain (default), hex or base64', [
+      option('encoding FORM', 'body.payloadEncoding', 'Encoding of PAYLOAD: plain (default), hex or base64', [
         'plain',
         'text',
         'hex',
@@ -37,26 +37,26 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
       ]),
     ],
   }),
-  command('schemas compatibility', 'PUT /schemas/{name}/compatibility', 'Say what new versions of a schema must fit', {
+  command('schemas compatibility', 'PUT /schemas/{name}/compatibility', 'Set the compatibility rule for new versions of a schema', {
     operands: [
       NAME,
       operand(
         'RULE',
         'body.compatibility',
-        'backward: payloads of the version before fit the new one; forward: the reverse; full: both; none. With -transitive, all earlier versions count',
+        'backward: the new version accepts payloads of the previous one; forward: the reverse; full: both; none. With -transitive, all earlier versions count',
         ['backward', 'forward', 'full', 'none', 'backward-transitive', 'forward-transitive', 'full-transitive'],
       ),
     ],
     done: 'new versions of {name}: {compatibility}',
   }),
-  command('schemas delete', 'DELETE /schemas/{name}', 'Delete a schema that no topics have', {
+  command('schemas delete', 'DELETE /schemas/{name}', 'Delete a schema that no topic uses', {
     operands: [NAME],
     done: 'the schema {name} is deleted',
   }),
   command(
     'schemas delete-version',
     'DELETE /schemas/{name}/versions/{version}',
-    'Delete a version: payloads that fit only this one are refused',
+    'Delete a version: payloads that match only this one are refused',
     {
       operands: [NAME, operand('VERSION', 'path.version', 'Number of the version', 'number')],
       done: 'version {version} of {name} is deleted',

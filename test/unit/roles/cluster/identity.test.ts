@@ -80,7 +80,7 @@ describe('identity', () => {
       assert.equal(decodeIdentity(bytes.subarray(0, at)), 'damaged', `${at} bytes`)
     }
     disk.damage('identity', 5, 0xff)
-    await assert.rejects(open(disk), refuses(ERROR_CODES.dataDamaged, /identity is damaged: restore it/))
+    await assert.rejects(open(disk), refuses(ERROR_CODES.dataDamaged, /identity is corrupt: restore it/))
   })
 
   it('of a newer version, or with settings that this one does not know, refuses the start', async () => {

@@ -30,6 +30,6 @@ it('backspace takes a whole character back, Ctrl-U the line', async () =>
 it('two that differ, and Ctrl-C, give none', async () => {
   const { password, shown } = await type('one\r', 'two\r')
   assert.equal(password, undefined)
-  assert.match(shown, /the two are not the same\n$/)
+  assert.match(shown, /the passwords do not match\n$/)
   assert.equal((await type('one\x03')).password, undefined)
 })

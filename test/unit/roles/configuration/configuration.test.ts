@@ -132,7 +132,7 @@ it('a file that cannot be read says why', () => {
   for (const [code, words] of [
     ['ENOENT', 'there is no such file'],
     ['EISDIR', 'it is a directory'],
-    ['EACCES', 'this user may not read it'],
+    ['EACCES', 'permission denied'],
   ] as const) {
     const reading = failing(code)
     assert.ok(reading.kind === 'refused')

@@ -44,8 +44,8 @@ describe('reloader', () => {
     reloader.request()
     await settled()
     assert.deepEqual(lines, [
-      'warn | mqtt.tcp_port changes with the next start',
-      'warn | node_id is fixed: with another value the next start is refused',
+      'warn | mqtt.tcp_port takes effect after a restart',
+      'warn | node_id is fixed: the node will not restart with a different value',
       'info | reloaded | log.level',
     ])
     assert.deepEqual(
@@ -61,8 +61,8 @@ describe('reloader', () => {
     reloader.request()
     await settled()
     assert.deepEqual(lines, [
-      'error | not reloaded, the old one stays in force | one',
-      'error | not reloaded, the old one stays in force | two',
+      'error | not reloaded, the previous configuration stays in effect | one',
+      'error | not reloaded, the previous configuration stays in effect | two',
     ])
     assert.deepEqual(given, [])
   })
@@ -126,6 +126,6 @@ describe('reloader', () => {
     state.next = load('log.level=debug')
     reloader.request()
     await settled()
-    assert.deepEqual(lines, ['error | a part of the node did not take the configuration over | engine: no', 'info | reloaded | log.level'])
+    assert.deepEqual(lines, ['error | a component failed to apply the configuration | engine: no', 'info | reloaded | log.level'])
   })
 })
