@@ -13,6 +13,12 @@ const BULK = { bytes: 6 * 1024 * 1024, lastsMs: 5_000 } as const
 /** What the heap and the buffers may grow by between two full collections during bulk traffic, less on a small machine, and the bounds of that as a share of the heap. */
 const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
 const HOLD_MS = 1_000
+export const IS_TESTED_VERSION = [20, 22, 24].includes(Number.parseInt(process.versions.node, 10))
+
+/** V8's heap sizing flags are not a stable interface, so untested Node.js versions keep their defaults. */
+function tuneHeap(flag: string): void {
+  if (IS_TESTED_VERSION) setFlagsFromString(flag)
+}
 
 export class NodeMemory implements Memory {
   readonly machineBytes: number
@@ -58,9 +64,9 @@ export class NodeMemory implements Memory {
     if (this.#bulkBytes < BULK.bytes) return
     this.#bulkBytes = 0
     const percent = Math.round((100 * Math.min(BULK_GROWTH.bytes, this.machineBytes * BULK_GROWTH.machineShare)) / this.heapBytes())
-    setFlagsFromString(`--heap-growing-percent=${Math.min(Math.max(percent, BULK_GROWTH.percentMin), BULK_GROWTH.percentMax)}`)
+    tuneHeap(`--heap-growing-percent=${Math.min(Math.max(percent, BULK_GROWTH.percentMin), BULK_GROWTH.percentMax)}`)
     clearTimeout(this.#bulkEnd)
-    this.#bulkEnd = setTimeout(() => setFlagsFromString('--heap-growing-percent=0'), BULK.lastsMs).unref()
+    this.#bulkEnd = setTimeout(() => tuneHeap('--heap-growing-percent=0'), BULK.lastsMs).unref()
   }
 
   #askNode(): number {
@@ -78,9 +84,9 @@ export class YoungGeneration {
 
   /** Keeps it at its size for a while. */
   hold(): void {
-    setFlagsFromString('--semi-space-growth-factor=1')
+    tuneHeap('--semi-space-growth-factor=1')
     clearTimeout(this.#holdEnd)
-    this.#holdEnd = setTimeout(() => setFlagsFromString('--semi-space-growth-factor=2'), HOLD_MS).unref()
+    this.#holdEnd = setTimeout(() => tuneHeap('--semi-space-growth-factor=2'), HOLD_MS).unref()
   }
 }
 

@@ -7,7 +7,6 @@ import { joinAddress } from '#base/address'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
-import { dropLeftovers } from '../tls/handshake-leftovers.ts'
 import { TlsFront } from '../tls/tls-front.ts'
 import { WebSocketFront } from '../web-socket/web-socket-front.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
@@ -88,7 +87,6 @@ export class NodeListener implements Listener {
       const admission = tls.admit(socket)
       if (admission.kind === 'refused') return
       this.#open(socket, admission.certificate, accept)
-      dropLeftovers(socket)
     })
   }
 

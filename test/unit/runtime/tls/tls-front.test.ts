@@ -11,7 +11,6 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { ListenOptions, VerifyClient } from '#base/port/network'
 import { HANDSHAKE_MS_MAX } from '../../../../src/runtime/socket/socket.ts'
-import { dropLeftovers } from '../../../../src/runtime/tls/handshake-leftovers.ts'
 import { TlsFront } from '../../../../src/runtime/tls/tls-front.ts'
 import { readPair, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { authority, Bench, pem, pemPair } from '../channel-bench.ts'
@@ -217,7 +216,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     return { front, client, accepted, errors, secure }
   }
 
-  it('D-154 the handshake begins with bytes that were read before, and leaves nothing that Node would keep', async (context) => {
+  it('D-154 the handshake begins with bytes that were read before', async (context) => {
     const { front, accepted, secure } = await meet(context)
     const readBefore: number[] = []
     front.server.prependListener('connection', (socket: Socket) => readBefore.push(socket.readableLength))
@@ -226,10 +225,6 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     const [socket] = (await once(front.server, 'secureConnection')) as [TLSSocket]
     assert.ok(readBefore.length === 1 && readBefore[0] !== 0)
     const heard = once(socket, 'data')
-    dropLeftovers(socket)
-    assert.equal(accepted.listenerCount('connect'), 0)
-    const fields = Object.getOwnPropertySymbols(socket).map((field) => Reflect.get(socket, field) as object | undefined)
-    assert.ok(!fields.some((value) => value?.constructor?.name === 'Timeout'))
     client.write('still heard')
     assert.equal(String(await heard), 'still heard')
     socket.destroy()
