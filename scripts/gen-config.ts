@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes config.toml from the schema. With --check it only compares, and exits with 1 when the file is not up to date.
+// Writes the reference of configuration keys. With --check it only compares, and exits with 1 if the page is out of date.
 import { readFileSync, writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
-import { renderReference } from '#base/config/text/render'
+import { REFERENCE_PAGE, renderReference } from './config-reference.ts'
 
 /** This script runs from dist/scripts. */
-const file = fileURLToPath(new URL('../../config.toml', import.meta.url))
+const file = new URL(`../../${REFERENCE_PAGE}`, import.meta.url)
 
 if (!process.argv.includes('--check')) {
   writeFileSync(file, renderReference())
 } else if (readFileSync(file, 'utf8') !== renderReference()) {
-  process.stderr.write('config.toml is not what the schema says: run node dist/scripts/gen-config.js\n')
+  process.stderr.write(`${REFERENCE_PAGE} is out of date: run npm run config\n`)
   process.exitCode = 1
 }

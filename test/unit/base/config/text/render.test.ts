@@ -1,69 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
-import { keysOf, SCHEMA } from '#base/config/schema'
-import { listEffective, renderEffective, renderReference } from '#base/config/text/render'
-
-const committed = readFileSync(new URL('../../../../../../config.toml', import.meta.url), 'utf8')
+import { listEffective, renderEffective } from '#base/config/text/render'
 
 function load(text: string) {
   const outcome = loadConfig({ file: { name: 'config.toml', text, table: parse(text) } })
   assert.ok(outcome.kind === 'loaded')
   return outcome
 }
-
-/** The file with the comment signs before its keys taken away; those of lists stay. */
-const everyKeySet = committed.replaceAll(/(?<=Change: \w+\.\n)# (?=\w+ = )/g, '')
-
-describe('config.toml', () => {
-  it('is what the schema generates', () => {
-    assert.equal(committed, renderReference())
-  })
-
-  it('sets no key, so that each has the default of the version that runs', () => {
-    for (const [path, { source }] of load(committed).settings) assert.equal(source.kind, 'default', path)
-  })
-
-  it('names every key with its default: with all of them set, as in files of earlier versions, a node has the same configuration', () => {
-    const outcome = load(everyKeySet)
-    assert.deepEqual(outcome.config, load('').config)
-    for (const { path } of keysOf(SCHEMA)) assert.equal(outcome.settings.get(path)?.source.kind, 'file', path)
-  })
-
-  it('shows each list as one table that can be uncommented as it is', () => {
-    const at = committed.indexOf('# [[topic]]')
-    // The keys of archives stay comments: they go neither with storage in memory nor with max_bytes.
-    const example = committed.slice(at, committed.indexOf('# [[archive]]')).replaceAll(/^# (?!archive|keep_local)(\[\[|\w+ = )/gm, '$1')
-    const placement = { filter: 'sensors/+/raw', storage: 'memory', model: 'independent', replicas: 1, offline: false, storeQos0: false }
-    const limits = { messageExpiry: 86_400_000, maxAge: 3_600_000, maxBytes: 16 * 1024 * 1024, maxMessages: 100 }
-    assert.deepEqual(load(example).config.topic, [{ ...placement, ...limits, schema: 'reading', onInvalid: 'dead-letter' }])
-  })
-
-  it('says of every key when a change takes effect', () => {
-    for (const { path, key } of keysOf(SCHEMA)) {
-      assert.ok(!(key.reload && key.fixed), path)
-      const change = key.fixed ? 'fixed' : key.reload ? 'reload' : 'restart'
-      const name = path.slice(path.lastIndexOf('.') + 1)
-      const described = committed
-        .split('\n\n')
-        .filter((part) => new RegExp(`^(# )?${name} = `, 'm').test(part) && part.includes(`# ${key.text}\n`))
-      assert.equal(described.length, 1, path)
-      assert.ok(described[0]?.includes(` Change: ${change}.`), path)
-    }
-  })
-
-  it('gives every key its line', () => {
-    const lines = everyKeySet.split('\n')
-    for (const [path, { source }] of load(everyKeySet).settings) {
-      if (source.kind !== 'file') continue
-      const name = path.slice(path.lastIndexOf('.') + 1)
-      assert.ok(source.line !== undefined && lines[source.line - 1]?.startsWith(`${name} = `), path)
-    }
-  })
-})
 
 describe('the effective configuration', () => {
   it('is TOML that loads to the same values, and says where each comes from', () => {
