@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is wrong with a node and needs somebody. Each alarm is raised and cleared here alone: the parts that watch something tell at each look how it stands.
+// The node's alarms. Components report their condition periodically; this class debounces the reports, raises and clears alarms, and
+// notifies listeners.
 import type { Clock } from './port/clock.ts'
 import type { Logger } from './port/logger.ts'
 import type { Metrics } from './port/metrics.ts'
 
 export interface AlarmKind {
-  /** Critical: clients are held up, or data is less safe than it should be. */
+  /** Critical means that clients are blocked or durability is reduced. */
   readonly severity: 'warning' | 'critical'
-  /** How long it must be wrong without a break before the alarm is raised, and right before it is cleared, in ms. */
+  /** How long a condition must persist before the alarm is raised or cleared. */
   readonly raiseMs: number
   readonly clearMs: number
-  /** The part that watches it writes log lines of its own, with figures. */
+  /** The reporting component logs the transitions itself, with more detail. */
   readonly isLoggedByPart?: boolean
 }
 
@@ -40,14 +41,14 @@ export interface Alarm {
   readonly message: string
   /** ms since 1970. */
   readonly raisedMs: number
-  /** Undefined while it lasts. */
+  /** Undefined while the alarm is active. */
   readonly clearedMs: number | undefined
 }
 
-/** Told of each alarm that is raised or cleared. Must neither throw nor take long. */
+/** Called when an alarm is raised or cleared. Must not throw or block. */
 export type AlarmFollower = (alarm: Alarm) => void
 
-/** Alarms that are over and remembered. */
+/** Length of the history of cleared alarms. */
 const CLEARED_MAX = 100
 
 const PROBLEMS_SHOWN = 5
@@ -63,7 +64,7 @@ export class Alarms {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #raised = new Map<AlarmName, Alarm>()
-  /** Since when, on the monotonic clock, the state of an alarm is not what was told last. */
+  /** Monotonic time since which the reports have disagreed with the alarm's state. */
   readonly #turnedMs = new Map<AlarmName, number>()
   #cleared: readonly Alarm[] = []
   readonly #followers: AlarmFollower[] = []
@@ -81,7 +82,7 @@ export class Alarms {
     return [...this.#raised.values()].reverse()
   }
 
-  /** The last ones that are over, the newest first. */
+  /** Recently cleared alarms, newest first. */
   get cleared(): readonly Alarm[] {
     return this.#cleared
   }
@@ -90,12 +91,12 @@ export class Alarms {
     this.#followers.push(follower)
   }
 
-  /** How it stands now: a sentence about what is wrong, or undefined. To be told at each look, since time counts. */
+  /** Reports the current error, or undefined if healthy. Call on every check: debouncing only advances with reports. */
   tell(name: AlarmName, problem: string | undefined): void {
     const raised = this.#raised.get(name)
     if ((problem === undefined) === (raised === undefined)) {
       this.#turnedMs.delete(name)
-      // Its figures change while it lasts.
+      // Keep the numbers in the message current.
       if (raised !== undefined && problem !== undefined) this.#raised.set(name, { ...raised, message: problem })
       return
     }

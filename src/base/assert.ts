@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Broken invariants. An assertion that fails is a bug of ours: it stops the process, never the data (R10).
+// Invariant checks. A failed assertion is a bug: the process stops rather than risk corrupting data.
 
 /** Thrown by a failed assertion. Never caught except at the process boundary, which flushes the log and exits. */
 export class AssertionError extends Error {
@@ -16,7 +16,7 @@ export function assertNever(value: never): never {
   throw new AssertionError(`no case handles ${JSON.stringify(value)}`)
 }
 
-/** The value, which an invariant says is there. */
+/** Asserts that `value` is present and returns it. */
 export function must<T>(value: T | undefined | null, sentence: string): T {
   if (value === undefined || value === null) throw new AssertionError(sentence)
   return value

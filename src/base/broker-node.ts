@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes that only serve clients. They have no data: each start is a new member of the cluster, with an id that the cluster gives it, and of the logs they keep what is newest, in memory.
+// Node id ranges and role predicates. A broker-only node is stateless: on each start it joins with a newly assigned id, and it caches
+// only recent records in memory.
 
 /** The cluster assigns the ids from here on: to brokers, except for the range of engines below. Configured ids are lower. */
 export const BROKER_NODES_FROM = 2 ** 16
@@ -19,8 +20,11 @@ export const brokerIdAfter = (node: number): number => (isAssignedEngine(node + 
 
 export const onlyServesClients = (roles: readonly string[]): boolean => roles.length === 1 && roles[0] === 'broker'
 
-/** Whether its replicas of the logs are on disk. They are on every node that keeps its id, because Raft does not let a member forget what it has acknowledged. */
+/**
+ * Whether the node's log replicas are on disk. Any node with a stable id needs that, because a Raft member must not forget what it
+ * acknowledged.
+ */
 export const hasDurableLogs = (roles: readonly string[]): boolean => hasLogs(roles) && !onlyServesClients(roles)
 
-/** Whether a node takes part in the logs: to keep them, or to serve clients from them. */
+/** Whether the node replicates logs, to store them or to serve clients. */
 export const hasLogs = (roles: readonly string[]): boolean => roles.some((role) => role !== 'meta')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A part of a node with a life: started in order, stopped in reverse.
+// The lifecycle of a node's components, which start in order and stop in reverse.
 import type { Alarms } from './alarms.ts'
 import type { Config } from './config/schema.ts'
 
@@ -7,21 +7,18 @@ export interface Component {
   readonly name: string
   /** Resolves when the component can serve. */
   start(): Promise<void>
-  /** The node is to stop while `start` is under way. For a component whose start may wait for others: it lets it end soon, by a rejection. */
+  /** Called on shutdown while `start` is pending. A component that may wait for other nodes makes `start` reject promptly. */
   interrupt?(): void
-  /** Resolves when nothing of it runs any more and what it owes is durable. */
+  /** Resolves when all work has ended and pending state is durable. */
   stop(): Promise<void>
-  /**
-   * Takes over another configuration while it runs. It differs from the one before only in keys whose schema says `reload`; the component
-   * applies those that are its own.
-   */
+  /** Applies a new configuration, which differs from the previous one only in reloadable keys. */
   reload?(config: Config): void | Promise<void>
-  /** Undefined when it can serve, else the reason. */
+  /** The reason why the component is not ready, or undefined. */
   unready?(): string | undefined
-  /** What somebody should look at although it can serve. */
+  /** Conditions that need attention but do not affect readiness. */
   warnings?(): readonly string[]
   /** Raises and clears the component's alarms. Called once a second, possibly before `start`. */
   reportAlarms?(alarms: Alarms): void
-  /** Where it listens, once started, for the line that says the node is ready: 'mqtt 127.0.0.1:1883'. */
+  /** Bound addresses for the ready line: 'mqtt 127.0.0.1:1883'. */
   addresses?(): readonly string[]
 }

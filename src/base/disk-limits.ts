@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sizes that depend on each other and on the disk: below how much free space the node makes room, holds publishers up, and stores nothing more, and how large its files are. All follow from the size of
-// the disk where the configuration says "auto", so that they fit on one of 500 MB as on one of 10 TB.
+// Free-space thresholds and file sizes. "auto" values scale with the disk, from 500 MB to 10 TB. From least to most free space:
 //
-//   full <- spare -> copies wait <- appends wait <- publishers wait <- room is made <- nothing happens
+//   full < reserve < replication pauses < appends pause < publishers pause < space is reclaimed < normal
 //
-// Room is made long before anyone waits for it, and what is left when appends wait is for metadata, indexes and the removal itself.
+// Space is reclaimed well before backpressure starts. What remains when appends pause is for metadata, indexes and the deletion
+// itself.
 import type { Config } from './config/schema.ts'
 
 const MIB = 1024 * 1024
-/** Publishers wait below this part of a disk, and never below more than so many bytes. */
+/** Default threshold for pausing publishers: a fraction of the disk, with a cap. */
 const FREE_MIN_PART = 1 / 8
 const FREE_MIN_MAX = 256 * MIB
-/** A disk holds so many files of stored messages: removal gives back whole files. */
+/** Retention frees whole segments, so a segment must be a small part of the disk. */
 const SEGMENTS_PER_DISK = 64
 const SEGMENT_BYTES_MIN = 4 * MIB
 const SEGMENT_BYTES_MAX = 256 * MIB
@@ -21,24 +21,24 @@ const WAL_BYTES_MAX = 256 * MIB
 const ARCHIVE_CACHE_PART = 1 / 16
 const ARCHIVE_CACHE_BYTES_MAX = 1024 * MIB
 const SPARE_BYTES_MAX = 32 * MIB
-/** A table that the key-value store begins on a full disk, and the file of its log that follows, fit into the spare room twice. */
+/** The reserve holds a memtable flush and the next RocksDB log file, twice over. */
 const SPARE_PER_STORE_BUFFER = 4
 const STORE_BUFFER_MIN = MIB
 const STORE_BUFFER_MAX = 8 * MIB
 
-/** What an appended byte may take on the disk: of type rocksdb the write-ahead log, that of the store, and a table. */
+/** Worst-case space amplification: with storage type rocksdb, a byte is in our WAL, RocksDB's WAL and a table. */
 export const STORED_GROWTH = 3
 
 export interface DiskLimits {
-  /** With less free than this, stored messages are removed to make room. */
+  /** Below this much free space, stored messages are deleted. */
   readonly roomIsMadeBelow: number
-  /** With less than this, publishers are not read. */
+  /** Below this, publishers get backpressure. */
   readonly publishersWaitBelow: number
-  /** With less than this, nothing is appended. */
+  /** Below this, appends pause. */
   readonly appendsWaitBelow: number
-  /** With less than this, a follower stores no messages that its leader sends. What the spare file gives back is not for them. */
+  /** Below this, followers stop storing replicated messages, so that they do not consume the released reserve. */
   readonly copiesWaitBelow: number
-  /** Kept in a file that is removed when somebody else has filled the disk. */
+  /** Size of a reserve file that is deleted when another process fills the disk. */
   readonly spareBytes: number
 }
 
@@ -50,14 +50,14 @@ const NONE: DiskLimits = Object.freeze({
   spareBytes: 0,
 })
 
-/** `freeMinBytes`: limits.disk_free_min; Infinity for "auto", 0 to turn all of it off but the spare. */
+/** `freeMinBytes` is limits.disk_free_min: Infinity for "auto", 0 to disable everything but the reserve. */
 export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits {
   const usual = Math.floor(Math.min(FREE_MIN_MAX, sizeBytes * FREE_MIN_PART))
   const spareBytes = Math.floor(Math.min(SPARE_BYTES_MAX, usual / 4))
   if (freeMinBytes === 0) return { ...NONE, spareBytes }
   const publishersWaitBelow = freeMinBytes === Number.POSITIVE_INFINITY ? usual : freeMinBytes
   return {
-    // A minimum that the disk can't have is a way to hold publishers up, and no reason to empty the disk.
+    // An unattainable minimum pauses publishers but must not delete all data.
     roomIsMadeBelow: Math.min(publishersWaitBelow + usual, Math.floor(sizeBytes / 2)),
     publishersWaitBelow,
     appendsWaitBelow: Math.floor(Math.min(publishersWaitBelow, usual) / 2),
@@ -66,7 +66,7 @@ export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits 
   }
 }
 
-/** With less free than this the metadata is not written: RocksDB needs this much to open. What the spare file gives back is enough to go on with. */
+/** Metadata writes pause below this much free space, which RocksDB needs to open. Releasing the reserve lets them continue. */
 export const metadataWaitsBelow = (sizeBytes: number): number => Math.floor(diskLimits(sizeBytes, Number.POSITIVE_INFINITY).spareBytes / 2)
 
 /**
@@ -76,13 +76,13 @@ export const metadataWaitsBelow = (sizeBytes: number): number => Math.floor(disk
 export const compactionHeadroom = (sizeBytes: number, freeMinBytes: number, tableBytes: number): number =>
   freeMinBytes === Number.POSITIVE_INFINITY ? Math.min(FREE_MIN_MAX, tableBytes + 2 * diskLimits(sizeBytes, freeMinBytes).spareBytes) : 0
 
-/** Writes that the key-value store collects before they become a table. */
+/** The RocksDB write buffer size. */
 export const storeBufferBytes = (diskBytes: number): number => {
   const { spareBytes } = diskLimits(diskBytes, Number.POSITIVE_INFINITY)
   return Math.min(STORE_BUFFER_MAX, Math.max(STORE_BUFFER_MIN, Math.floor(spareBytes / SPARE_PER_STORE_BUFFER)))
 }
 
-/** The configuration with the sizes of files that it leaves to the node. */
+/** Resolves the "auto" sizes for a disk of `sizeBytes`. */
 export function fitToDisk(config: Config, sizeBytes: number): Config {
   const { engine, mqtt } = config
   const fitting = (wanted: number, part: number, min: number, max: number): number =>

@@ -3,7 +3,7 @@
 import type { ErrorCode, Retry } from './error-code.ts'
 
 export interface PlatformErrorOptions {
-  /** What the code alone does not say: ids, sizes, addresses. No secrets. */
+  /** Context such as ids, sizes and addresses. No secrets. */
   readonly detail?: Readonly<Record<string, string | number | boolean>>
   readonly cause?: unknown
 }
@@ -14,7 +14,7 @@ export class PlatformError extends Error {
   readonly code: ErrorCode
   readonly detail: Readonly<Record<string, string | number | boolean>>
 
-  /** `message` says what was tried, on which id, and what the reader can do. */
+  /** `message` names the operation, its subject and what the operator can do. */
   constructor(code: ErrorCode, message: string, options: PlatformErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     this.code = code
@@ -29,7 +29,7 @@ export class PlatformError extends Error {
 export const isPlatformError = (error: unknown, code?: ErrorCode): error is PlatformError =>
   error instanceof PlatformError && (code === undefined || error.code === code)
 
-/** For the `catch` of work that is tried again later: a failure of the catalogue gives undefined, and a bug is thrown again. */
+/** A `catch` handler for work that is retried later: swallows a PlatformError and rethrows anything else. */
 export function ignoreFailure(error: unknown): undefined {
   if (!isPlatformError(error)) throw error
   return undefined
@@ -38,7 +38,7 @@ export function ignoreFailure(error: unknown): undefined {
 /** The message of anything that was thrown. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
-  // Of a host with several addresses: only the attempts say what was wrong.
+  // Connecting to a host with several addresses fails with an AggregateError that has no message.
   return error.message === '' && error instanceof AggregateError ? error.errors.map(messageOf).join('; ') : error.message
 }
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the topics of two filters relate: whether one has all of the other's, and whether they have any in common.
+// Containment and overlap of topic filters.
 //
 // A topic has at least one level, and one that begins with '$' is never matched by a leading wildcard [MQTT-4.7.2-1].
 
-/** A filter, level by level. In this form, what stands before '#' is always a topic by itself. */
+/** A filter split into levels, normalized so that the levels before '#' always form a valid topic pattern. */
 export type FilterLevels = readonly string[]
 
 export function filterLevels(filter: string): FilterLevels {
-  // There is no topic without a level, nor an empty one: these name the same topics.
+  // Equivalent forms, because a topic cannot be empty.
   if (filter === '#') return ['+', '#']
   if (filter === '/#') return ['', '+', '#']
   return filter.split('/')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Password hashes that other programs wrote, so that users keep their passwords when they move here.
+// Parses and verifies password hashes from other systems, so that migrated users keep their passwords.
 //
 //   foreign   := bcrypt | argon2 | mosquitto | plugin | django
 //   mosquitto := '$7$' iterations '$' salt '$' key | '$6$' salt '$' digest          salt, key, digest: base64; both of SHA-512
@@ -13,7 +13,7 @@ export type ForeignPassword =
   | { readonly kind: 'pbkdf2'; readonly digest: HashDigest; readonly iterations: number; readonly salt: Buffer; readonly key: Buffer }
   | { readonly kind: 'sha512-salt'; readonly salt: Buffer; readonly key: Buffer }
 
-/** Bounds on the cost of a check: whoever writes a hash must not be able to stall logins. */
+/** Cost limits, so that a stored hash cannot stall logins. */
 const BCRYPT_COST_MAX = 16
 const ARGON2_KIB_MAX = 262_144
 const ARGON2_PASSES_MAX = 32
@@ -23,12 +23,12 @@ const KEY_BYTES_MIN = 16
 const BCRYPT = /^\$2[abxy]\$(\d\d)\$[./A-Za-z0-9]{53}$/
 const ARGON2 = /^\$argon2(?:id|i|d)\$v=19\$m=(\d{1,7}),t=(\d{1,3}),p=\d{1,2}\$[A-Za-z0-9+/]+\$[A-Za-z0-9+/]+$/
 const MOSQUITTO = /^\$7\$(\d{1,8})\$([^$]+)\$([^$]+)$/
-/** The padding tells it from the SHA-512 hashes of crypt(3), which begin alike. */
+/** The padding distinguishes this from crypt(3) SHA-512 hashes, which share the prefix. */
 const MOSQUITTO_1 = /^\$6\$([^$]+)\$([A-Za-z0-9+/]{86})==\s*$/
 const PLUGIN = /^PBKDF2\$sha(256|512)\$(\d{1,8})\$([^$]+)\$([^$]+)$/
 const DJANGO = /^pbkdf2_sha256\$(\d{1,8})\$([^$]+)\$([^$]+)$/
 
-/** Undefined when the text has none of the forms, or would cost too much to check. */
+/** Undefined if the format is unknown or too costly to verify. */
 export function parseForeignPassword(hash: string): ForeignPassword | undefined {
   const bcrypt = BCRYPT.exec(hash)
   if (bcrypt !== null) return Number(bcrypt[1]) <= BCRYPT_COST_MAX ? { kind: 'bcrypt', hash } : undefined
@@ -46,7 +46,7 @@ export function parseForeignPassword(hash: string): ForeignPassword | undefined 
   return django === null ? undefined : pbkdf2Password('sha256', Number(django[1]), Buffer.from(django[2] ?? ''), fromBase64(django[3]))
 }
 
-/** Undefined when the key is too short to be one, or would cost too much to check. */
+/** Undefined if the key is too short or the iteration count is out of range. */
 export const pbkdf2Password = (digest: HashDigest, iterations: number, salt: Buffer, key: Buffer): ForeignPassword | undefined =>
   key.length < KEY_BYTES_MIN || iterations < 1 || iterations > ITERATIONS_MAX
     ? undefined

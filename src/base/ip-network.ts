@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// IP addresses and networks in CIDR notation. IPv4 is kept in its IPv6-mapped form, so that a listener for both families needs no other rules.
+// IP addresses and CIDR networks. IPv4 is stored IPv6-mapped, so the same rules work on dual-stack listeners.
 
 /** 16 bytes. */
 export type IpAddress = Uint8Array
 
 export interface IpNetwork {
   readonly address: IpAddress
-  /** Leading bits that count, of 128. */
+  /** Prefix length within the 128-bit address. */
   readonly prefixBits: number
 }
 
@@ -15,7 +15,7 @@ const ADDRESS_BYTES = 16
 const MAPPED = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff] as const
 const MAPPED_BITS = MAPPED.length * 8
 
-/** Undefined when the text is no address. A zone ('fe80::1%eth0') is left out: it says where, not who. */
+/** Undefined if invalid. A zone id ('fe80::1%eth0') is ignored. */
 export function parseIpAddress(text: string): IpAddress | undefined {
   const [plain = ''] = text.split('%', 1)
   return plain.includes(':') ? parseIpv6(plain) : parseIpv4(plain)
@@ -30,7 +30,7 @@ export function formatIpAddress(address: IpAddress): string {
   return new URL(`http://[${groups}]`).hostname.slice(1, -1)
 }
 
-/** '192.0.2.0/24', '2001:db8::/32', or an address for itself alone. Undefined when it is none of these, or has bits set past its prefix. */
+/** Parses '192.0.2.0/24', '2001:db8::/32' or a single address. Undefined if invalid or if host bits are set. */
 export function parseIpNetwork(text: string): IpNetwork | undefined {
   const slash = text.indexOf('/')
   const address = parseIpAddress(slash === -1 ? text : text.slice(0, slash))
@@ -87,10 +87,10 @@ function groupsOf(half: string | undefined): readonly number[] | undefined {
   return groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group)) ? groups.map((group) => Number.parseInt(group, 16)) : undefined
 }
 
-/** Addresses of the network card alone. Clouds tell a machine its own secrets there, and no database or web service has one. */
+/** Cloud metadata services hand out credentials at these addresses; no legitimate backend uses them. */
 const LINK_LOCAL = ['169.254.0.0/16', 'fe80::/10'].map((text) => parseIpNetwork(text) as IpNetwork)
 
-/** Whether a host is written as an address that only the machine itself and its neighbours on the cable know. */
+/** Checks IP literals only; host names are not resolved. */
 export function isLinkLocal(host: string): boolean {
   const address = parseIpAddress(host.replace(/^\[(.*)\]$/, '$1'))
   return address !== undefined && LINK_LOCAL.some((network) => isInNetwork(network, address))

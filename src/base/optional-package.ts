@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients of other servers that most nodes do without: loaded by the first one who needs them.
+// Lazy loading of optional dependencies, such as database drivers.
 import { PlatformError } from './error.ts'
 import { ERROR_CODES } from './error-code.ts'
 
-/** `load` imports the package. Rejects with platformUnsupported, and how to install it, when it is not there. */
+/** Rejects with platformUnsupported and installation advice if the package is missing. */
 export async function loadOptional<T>(name: string, load: () => Promise<T>): Promise<T> {
   try {
     return await load()

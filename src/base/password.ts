@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Passwords as they are stored, and the check of one against its stored form.
+// Password hashing, verification and stored formats.
 //
 //   scrypt := 'scrypt$' N '$' r '$' p '$' salt '$' key                                       salt, key, stored key, server key: base64
 //   scram  := 'SCRAM-SHA-' ('256' | '512') '$' iterations ':' salt '$' stored key ':' server key           (RFC 5803, as PostgreSQL writes it)
@@ -14,7 +14,7 @@ export interface ScryptPassword {
   readonly key: Buffer
 }
 
-/** A verifier of RFC 5802: who has it can check a client, but not be one. */
+/** An RFC 5802 verifier: enough to authenticate a client, but not to impersonate one. */
 export interface ScramPassword {
   readonly kind: 'scram'
   readonly digest: HashDigest
@@ -35,14 +35,14 @@ export const SCRYPT_COST: ScryptCost = Object.freeze({ rounds: 32_768, blockSize
 export const SALT_BYTES = 16
 const SCRYPT_KEY_BYTES = 32
 
-/** Bounds on what a stored form may cost to check. */
+/** Limits on the cost of verifying a stored hash. */
 const ROUNDS_MAX = 1_048_576
 const BLOCK_SIZE_MAX = 32
 const PARALLEL_MAX = 16
 const MEMORY_BYTES_MAX = 256 * 1024 * 1024
 /** RFC 7677 section 4. */
 export const ITERATIONS_MIN = 4_096
-/** What a guess costs who has stolen the hashes; a client pays it at each login. */
+/** Trades the cost of offline guessing against the client's cost per login. */
 export const ITERATIONS_DEFAULT = 16_384
 export const ITERATIONS_MAX = 10_000_000
 
@@ -53,7 +53,7 @@ const BASE64 = '((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?)
 const SCRYPT = new RegExp(String.raw`^scrypt\$(\d{1,7})\$(\d{1,2})\$(\d{1,2})\$${BASE64}\$${BASE64}$`)
 const SCRAM = new RegExp(String.raw`^SCRAM-SHA-(256|512)\$(\d{1,8}):${BASE64}\$${BASE64}:${BASE64}$`)
 
-/** Undefined when the text is no stored password, or one that would cost too much, or too little, to check. */
+/** Undefined if malformed or if the cost parameters are out of range. */
 export function parseStoredPassword(text: string): StoredPassword | undefined {
   const scrypt = SCRYPT.exec(text)
   if (scrypt !== null) return parseScrypt(scrypt)
@@ -113,7 +113,7 @@ export async function verifyPassword(hashing: Hashing, password: Buffer, stored:
     const isKeyOf = async (bytes: Buffer): Promise<boolean> =>
       hashing.isEqual(await hashing.scrypt(bytes, stored.salt, stored.cost, stored.key.length), stored.key)
     if (await isKeyOf(password)) return true
-    // The same characters may be composed in two ways; the password was stored as it was typed.
+    // The client may compose the same characters differently, so also try the normalized form.
     const form = preparedPassword(password)
     return !form.equals(password) && isKeyOf(form)
   }
@@ -122,7 +122,7 @@ export async function verifyPassword(hashing: Hashing, password: Buffer, stored:
   return hashing.isEqual((await hashForScram(hashing, digest, password, salt, iterations)).storedKey, storedKey)
 }
 
-/** The form in which SCRAM takes passwords, however their characters are composed. One that has none stands for itself. */
+/** Applies SASLprep. A password that is not valid UTF-8 or has prohibited characters is returned unchanged. */
 export function preparedPassword(password: Buffer): Buffer {
   const text = password.toString('utf8')
   const form = saslprep(text)

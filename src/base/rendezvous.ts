@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shares keys out among nodes by highest random weight: every node gets the same result from the same list, whatever it has seen before.
+// Rendezvous hashing: all nodes compute the same owner for a key from the same node list.
 import { crc32c } from './binary/crc32c.ts'
 
 /** `nodes` is ascending and not empty. */

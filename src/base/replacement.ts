@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is to be done about a node that lost its data or its place in the cluster, in the words of the commands that do it (R35).
+// Recovery instructions for a node that lost its data or was removed from the cluster.
 import { isAssignedEngine } from './broker-node.ts'
 
 export const replacementOf = (lost: number): string =>

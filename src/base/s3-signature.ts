@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signs requests to S3 and to servers that speak its protocol: Signature Version 4, in the header Authorization.
+// AWS Signature Version 4 for S3-compatible servers.
 
 import type { Hashing } from './port/hashing.ts'
 import { percentDecoded } from './text/percent-decoded.ts'
@@ -8,7 +8,7 @@ import { formatRfc3339 } from './text/rfc3339.ts'
 export interface S3Key {
   readonly accessKey: string
   readonly secretKey: string
-  /** Of a temporary key. */
+  /** Set for temporary credentials. */
   readonly sessionToken?: string | undefined
   readonly region: string
 }
@@ -18,13 +18,13 @@ export interface S3Request {
   readonly url: URL
   /** By name in lower case. All of them are signed. */
   readonly headers: Readonly<Record<string, string>>
-  /** Of the body. Without it the signature does not cover the body. */
+  /** Hash of the body. If absent, the payload is unsigned. */
   readonly sha256?: Buffer
 }
 
 const ALGORITHM = 'AWS4-HMAC-SHA256'
 
-/** All headers of the request. */
+/** Returns the complete request headers, including Authorization. */
 export function signS3(hashing: Hashing, nowMs: number, key: S3Key, { method, url, headers, sha256 }: S3Request): Record<string, string> {
   const time = formatRfc3339(nowMs).replaceAll(/[-:]|\.\d+/g, '')
   const bodyHash = sha256?.toString('hex') ?? 'UNSIGNED-PAYLOAD'
@@ -50,11 +50,11 @@ export function signS3(hashing: Hashing, nowMs: number, key: S3Key, { method, ur
   }
 }
 
-/** All but the unreserved characters of RFC 3986. */
+/** Percent-encodes everything except the unreserved characters of RFC 3986. */
 export const escapeForS3 = (text: string): string =>
   encodeURIComponent(text).replaceAll(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`)
 
-/** The region that the name of a server of Amazon, Cloudflare or Backblaze tells; else the one that other servers take by default. */
+/** Infers the region from an AWS, Cloudflare or Backblaze host name. Other servers default to us-east-1. */
 export function regionOfHost(host: string): string {
   if (host.endsWith('.r2.cloudflarestorage.com')) return 'auto'
   const named = /[.-]([a-z]{2,4}(?:-[a-z]+)+-\d+)\.(?:vpce\.)?(?:amazonaws\.com(?:\.cn)?|backblazeb2\.com)$/.exec(host)?.[1]

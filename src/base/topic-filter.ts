@@ -12,13 +12,13 @@ export function isValidFilter(filter: string): boolean {
   return !hasWildcard(filter) || !MISPLACED_WILDCARD.test(filter)
 }
 
-/** Bytes of a topic or filter: MQTT and records write the length with two bytes. */
+/** MQTT and the record format use a 16-bit length. */
 export const TOPIC_BYTES_MAX = 65_535
 
-/** Half of a pair of code units alone: not text, and not to be written as UTF-8. */
+/** Lone surrogates cannot be encoded as UTF-8. */
 const HALF_CHARACTER = /\p{Surrogate}/u
 
-/** Whether a message can be published to it. */
+/** Whether `topic` is a valid topic name for publishing. */
 export const isValidTopic = (topic: string, levelsMax: number): boolean =>
   topic !== '' &&
   !hasWildcard(topic) &&

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A log line about something that peers can cause as often as they like: written at most once in a period.
+// A rate-limited log message, for events that remote peers can trigger at will.
 import { performance } from 'node:perf_hooks'
 import type { LogFields, Logger, LogLevel } from '#base/port/logger'
 
@@ -18,7 +18,7 @@ export class Complaint {
     this.#periodMs = periodMs
   }
 
-  /** The line tells how many there were since the last one that nobody was told of. */
+  /** Logs at most once per period. The `unsaid` field counts the messages suppressed since the last line. */
   say(fields: LogFields): void {
     const nowMs = performance.now()
     if (nowMs - this.#saidAtMs < this.#periodMs) {

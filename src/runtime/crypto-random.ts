@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Randomness of the operating system: unpredictable, so that ids and jitter cannot be guessed.
+// Cryptographically secure randomness, so that ids and jitter cannot be guessed.
 import { randomBytes, randomFillSync } from 'node:crypto'
 import { assert } from '#base/assert'
 import type { Random } from '#base/port/random'
@@ -27,7 +27,7 @@ export class CryptoRandom implements Random {
     assert(Number.isSafeInteger(min) && Number.isSafeInteger(max) && min <= max, 'a range goes from one safe integer up to another')
     const span = max - min + 1
     assert(span <= SAFE_COUNT, 'a range has at most 2^53 values')
-    // Draws above the last whole multiple of the span are thrown away: they would favour the low values.
+    // Rejection sampling avoids modulo bias.
     const limit = SAFE_COUNT - (SAFE_COUNT % span)
     let draw = this.#uint53()
     while (draw >= limit) draw = this.#uint53()
@@ -42,7 +42,7 @@ export class CryptoRandom implements Random {
     return randomBytes(length)
   }
 
-  /** Draws are independent anyhow; names matter only where a seed decides. */
+  /** Named streams only matter for seeded generators. */
   stream(_name: string): Random {
     return this
   }

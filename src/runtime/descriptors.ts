@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the descriptors that the process may have are shared out. A process without a free one can neither accept nor write, so files have theirs before clients come.
+// Budgets the process's file descriptors. Storage gets a reserve, so that client sockets cannot starve it.
 import { readFileSync, statSync } from 'node:fs'
 
 export interface Descriptors {
@@ -17,7 +17,7 @@ const ADMIN_MIN = 64
 const ADMIN_MAX = 512
 const TABLES_MIN = 32
 const TABLES_MAX = 1000
-/** Of a limit so low that the reserve would leave nothing. */
+/** Minimum share for sockets when the reserve would take the whole limit. */
 const SOCKETS_SHARE_MIN = 0.25
 
 export function shareDescriptors(limit: number): Descriptors {
@@ -26,10 +26,10 @@ export function shareDescriptors(limit: number): Descriptors {
   return { tables, admin, sockets: Math.max(Math.floor(limit * SOCKETS_SHARE_MIN), limit - REST_COUNT - tables - admin) }
 }
 
-/** Linux says from 6.2 on how many there are, without a list of them; 0 elsewhere. */
+/** Linux 6.2 and later report the count without a directory listing; 0 elsewhere. */
 export const openDescriptors = (): number => statSync('/proc/self/fd', { throwIfNoEntry: false })?.size ?? 0
 
-/** The limit on open files (ulimit -n) that is in force: Node.js has raised it as far as it may. Infinity where there is none, or none is known. */
+/** The effective open-file limit (ulimit -n), which Node.js has already raised. Infinity if unlimited or unknown. */
 export function descriptorLimit(): number {
   const limit = process.platform === 'linux' ? limitOfLinux() : limitOfReport()
   return limit > 0 ? limit : Number.POSITIVE_INFINITY
@@ -43,7 +43,7 @@ function limitOfLinux(): number {
   }
 }
 
-/** Slower, and known on all systems that have such limits. */
+/** A slower, portable fallback. */
 function limitOfReport(): number {
   const { userLimits } = process.report.getReport() as { readonly userLimits?: { readonly open_files?: { readonly soft: unknown } } }
   return Number(userLimits?.open_files?.soft)

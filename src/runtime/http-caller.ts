@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests of the operator's commands to the admin API. Redirects are not followed: they would carry a login elsewhere.
+// The CLI's HTTP client for the admin API. It does not follow redirects, which could leak credentials.
 
 import { type IncomingMessage, request as requestPlain } from 'node:http'
 import { request as requestTls } from 'node:https'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
 import { pinnedTo } from './tls/pinned-certificate.ts'
 
-/** An answer may take long, since a node waits for others. */
+/** Generous, because the node may be waiting for other nodes. */
 const SILENCE_MS_MAX = 60_000
 
 export function sendHttp({ method, url, headers, body, onEvents, pinnedCertificate }: AdminRequest): Promise<HttpOutcome> {
@@ -25,7 +25,7 @@ export function sendHttp({ method, url, headers, body, onEvents, pinnedCertifica
   })
 }
 
-/** Reads an answer to its end. */
+/** Reads the whole response. */
 export function outcomeOf(response: IncomingMessage, onEvents?: (text: string) => void): Promise<HttpOutcome> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = []

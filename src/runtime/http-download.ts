@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Saves an answer as a file that only this user may read. The file gets its name when it is whole, durable and verified: what a kill leaves behind ends in `.part`.
+// Downloads a response to an owner-only file. The file keeps a `.part` suffix until it is complete, durable and verified.
 
 import { promises as files } from 'node:fs'
 import { type IncomingMessage, request as requestPlain } from 'node:http'
@@ -13,13 +13,13 @@ import { FileSystemSpace } from './file/file-system-space.ts'
 import { outcomeOf } from './http-caller.ts'
 import { pinnedTo } from './tls/pinned-certificate.ts'
 
-/** A node that is asked for a file may first have to hear from others, and then rests between two pieces of it. */
+/** Generous, because the node may wait for other nodes and throttles its output. */
 const SILENCE_MS_MAX = 60_000
 const MIB = 1024 * 1024
 
 /**
- * `place` is the file, or a directory in which it gets the name that the server proposes. `verify` is given the name of the finished file and resolves with the answer to the caller, as JSON. Answers
- * that are no file are handed back as they are. Rejects with what is wrong with the place, or the file.
+ * `destination` is a file, or a directory for the server's proposed file name. `verify` checks the complete file and returns the JSON
+ * result. Responses other than files are returned unchanged. Rejects if the destination or the file is unusable.
  */
 export async function downloadHttp(request: AdminRequest, place: string, verify: (name: string) => Promise<string>): Promise<HttpOutcome> {
   const response = await begin(request)
@@ -83,7 +83,10 @@ async function save(response: IncomingMessage, name: string, verify: (name: stri
     if (error instanceof PlatformError) throw error
     const code = (error as NodeJS.ErrnoException).code ?? ''
     if (/^E(NOSPC|DQUOT|IO|FBIG)$/.test(code)) throw fileError('write', name, error as NodeJS.ErrnoException)
-    throw new PlatformError(ERROR_CODES.unreachable, `the node broke off before ${name} was whole (${messageOf(error)}): its log says why`)
+    throw new PlatformError(
+      ERROR_CODES.unreachable,
+      `the node aborted the download before ${name} was complete (${messageOf(error)}): see its log`,
+    )
   }
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The outside world of a real node.
+// The production implementations of the ports.
 export { NodeBackends } from './backend/node-backends.ts'
 export { CryptoRandom } from './crypto-random.ts'
 export { type Descriptors, descriptorLimit, openDescriptors, shareDescriptors } from './descriptors.ts'

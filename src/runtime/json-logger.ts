@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Log lines on a stream: for each one JSON object, or one line of text.
+// A structured logger that writes JSON or text lines.
 import type { Clock } from '#base/port/clock'
 import type { LogFields, Logger, LogLevel } from '#base/port/logger'
 
@@ -7,11 +7,11 @@ export interface LoggerOptions {
   /** Lines below it are dropped. */
   readonly level: LogLevel
   readonly format: 'json' | 'text'
-  /** What all scopes begin with; nothing by default. */
+  /** Prefix of all scopes. */
   readonly scope?: string
 }
 
-/** Where lines go, and how they look. Shared by a logger and its scopes. */
+/** Output state shared by a logger and its scopes. */
 interface Sink {
   readonly clock: Clock
   readonly write: (line: string) => void
@@ -69,7 +69,7 @@ export class JsonLogger implements Logger {
   }
 }
 
-/** Fields come under a key of their own: what a caller names a field cannot hide the line's own keys. */
+/** Fields are nested, so that they cannot overwrite the line's own keys. */
 function formatJson({ time, level, scope, message, fields }: Line): string {
   return JSON.stringify({ time, level, scope, message, ...(fields === NO_FIELDS ? undefined : { fields }) })
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The probe of production: nothing is counted and no fault happens.
+// The no-op probe used in production.
 import type { Probe } from '#base/port/probe'
 
 export class NoProbe implements Probe {

@@ -23,7 +23,7 @@ export class NodeClock implements Clock {
     return new NodeTimer(performance.now() + delayMs, fire)
   }
 
-  /** A tick that is asked for in a microtask comes after all microtasks. */
+  /** A tick scheduled from a microtask runs after all microtasks. */
   endOfJob(fire: () => void): void {
     soon(() => process.nextTick(fire))
   }
@@ -54,7 +54,7 @@ class NodeTimer implements Timer {
     return setTimeout(NodeTimer.#onTimeout, Math.min(remainingMs, TIMEOUT_MS_MAX), this)
   }
 
-  /** The loop counts whole milliseconds and may be early by a part of one; the port promises "at least". */
+  /** setTimeout may fire a fraction of a millisecond early, but the port promises "at least". */
   static #onTimeout(timer: NodeTimer): void {
     if (performance.now() < timer.#dueMs) timer.#handle = timer.#arm()
     else timer.#fire()

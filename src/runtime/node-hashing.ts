@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hashing by OpenSSL. Slow derivations run in the thread pool, a few at a time, so that synced writes, which run there too, do not wait for them.
+// Hashing with OpenSSL. Key derivations share the thread pool with fsyncs, so only a few run at a time.
 import { createHash, createHmac, pbkdf2, scrypt, timingSafeEqual } from 'node:crypto'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -16,13 +16,13 @@ export class NodeHashing implements Hashing {
   #waiting: (() => void)[] = []
   #running = 0
 
-  /** `waitingMax`: derivations that may wait for their turn. */
+  /** `waitingMax` bounds the queue of derivations. */
   constructor(waitingMax: number) {
     this.#waitingMax = waitingMax
   }
 
   scrypt(password: Buffer, salt: Buffer, { rounds, blockSize, parallel }: ScryptCost, length: number): Promise<Buffer> {
-    // The limit of OpenSSL counts a little more than the 128 * N * r bytes of the specification.
+    // OpenSSL needs slightly more than the nominal 128 * N * r bytes.
     const options = { N: rounds, r: blockSize, p: parallel, maxmem: 256 * rounds * blockSize }
     return this.#derive((done) => scrypt(password, salt, length, options, done))
   }
@@ -31,7 +31,7 @@ export class NodeHashing implements Hashing {
     return this.#derive((done) => pbkdf2(password, salt, iterations, digest === 'sha256' ? 32 : 64, digest, done))
   }
 
-  /** By packages that work in the thread pool. */
+  /** The optional packages also run in the thread pool. */
   async matches(kind: ForeignHash, password: Buffer, hash: string): Promise<boolean> {
     const verify = kind === 'bcrypt' ? await verifierOfBcrypt() : await verifierOfArgon2()
     return this.#derive((done: Done<boolean>) => {
@@ -67,7 +67,7 @@ export class NodeHashing implements Hashing {
       }
       const run = (): void => {
         this.#running++
-        // Parameters that OpenSSL does not take are thrown back at once.
+        // Invalid parameters throw synchronously.
         try {
           derivation(done)
         } catch (error) {

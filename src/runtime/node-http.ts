@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests of a node to servers of others. Connections are kept for the next request.
+// A keep-alive HTTP client for external services.
 import { Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
 import type { HttpClient, HttpOutcome, HttpRequest } from '#base/port/http'
 
-/** Bounds for each server that is asked. */
+/** Limits per server. */
 interface HttpLimits {
-  /** At a time. */
   readonly connectionsMax: number
-  /** The rest of a longer answer is not read. */
+  /** A longer response body is truncated. */
   readonly answerBytesMax: number
   /** The trusted certificate authority in PEM; by default those that Node.js trusts. */
   readonly ca?: string | undefined

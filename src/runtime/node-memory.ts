@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// The memory of this process, as the operating system and V8 tell it.
+// Process memory statistics and V8 garbage collector tuning.
 import { openSync, readSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Memory } from '#base/port/memory'
 
-/** The file is half as long. */
+/** About twice the size of /proc/self/status. */
 const STATUS_BYTES_MAX = 8192
-/** Traffic counts as bulk for a while after each so many bytes: without a gap at the slowest pace of a replica that catches up. */
+/** Every `bytes` of traffic extend bulk mode by `lastsMs`, enough to cover a replica that catches up at the slowest rate. */
 const BULK = { bytes: 6 * 1024 * 1024, lastsMs: 5_000 } as const
-/** What the heap and the buffers may grow by between two full collections during bulk traffic, less on a small machine, and the bounds of that as a share of the heap. */
+/** Growth allowed between full collections in bulk mode, capped by machine size and clamped as a percentage of the heap. */
 const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
 const HOLD_MS = 1_000
 export const IS_TESTED_VERSION = [20, 22, 24].includes(Number.parseInt(process.versions.node, 10))
@@ -29,14 +29,14 @@ export class NodeMemory implements Memory {
   #bulkBytes = 0
   #bulkEnd: NodeJS.Timeout | undefined
 
-  /** `processes`: how many share the machine, each of which counts on its part. */
+  /** The machine's memory is divided evenly among `processes`. */
   constructor(processes = 1) {
     this.machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes
-    // V8 would learn that objects which hold batches live for a while, and make them old at once. Their batches would then wait for a full collection (D-156).
+    // Pretenuring would allocate the holders of batches in the old generation, keeping batches alive until a full collection (D-156).
     setFlagsFromString('--no-allocation-site-pretenuring')
   }
 
-  /** The file stays open: Node's own function opens one each time, and throws when the process has no descriptor left. */
+  /** Reads from a descriptor that stays open. Node's own function opens a file and throws when descriptors run out. */
   residentBytes(): number {
     this.#lastResidentBytes = (this.#status === undefined ? undefined : readResident(this.#status)) ?? this.#askNode()
     return this.#lastResidentBytes
@@ -56,8 +56,8 @@ export class NodeMemory implements Memory {
   }
 
   /**
-   * V8 counts buffers against the limit of the heap, and sets that limit by how fast objects are made. With few objects and many buffers it collects the
-   * whole heap after each 10 to 20 MB, before a cheap collection of the young generation would have freed them (D-837).
+   * V8 counts buffers towards a heap limit that it derives from the object allocation rate. With few objects and many buffers, it runs
+   * a full collection every 10 to 20 MB, before a cheap scavenge could free them (D-837).
    */
   noteBulk(bytes: number): void {
     this.#bulkBytes += bytes
@@ -78,11 +78,11 @@ export class NodeMemory implements Memory {
   }
 }
 
-/** V8 doubles its young generation when much of it survives, to give objects more time to die. Those of clients that connect are not going to (D-155). */
+/** V8 doubles the young generation when many objects survive. That only wastes memory on connections, which are long-lived (D-155). */
 export class YoungGeneration {
   #holdEnd: NodeJS.Timeout | undefined
 
-  /** Keeps it at its size for a while. */
+  /** Suspends growth for HOLD_MS. */
   hold(): void {
     tuneHeap('--semi-space-growth-factor=1')
     clearTimeout(this.#holdEnd)
@@ -105,7 +105,7 @@ function readResident({ file, text }: { readonly file: number; readonly text: Bu
   return kib === undefined ? undefined : Number(kib) * 1024
 }
 
-/** The collector of V8 can be called only by who asks for it when the process begins, or in a context that is made after the flag was set. */
+/** `gc` is only available in contexts created while the flag is set. */
 function collector(): () => void {
   setFlagsFromString('--expose-gc')
   const collect: unknown = runInNewContext('typeof gc === "function" ? gc : undefined')

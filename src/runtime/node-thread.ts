@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Work that would hold the loop for long, in a thread of its own.
+// Runs CPU-heavy work in worker threads.
 import { MessageChannel, receiveMessageOnPort, type TransferListItem, Worker } from 'node:worker_threads'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Thread, Threads } from '#base/port/threads'
 import { programModule } from './program/program-files.ts'
 
-/** Short-lived values are what such work makes most of; with less room, the thread is busy collecting them. */
+/** These jobs create mostly short-lived objects; a smaller young generation spends too long collecting them. */
 const YOUNG_MIB = 64
 
 /**
- * Runs a module of the program (`dist/roles/config-thread.js`) in a thread until the thread ends. The module finds `input` and the port `output` in its
- * `workerData`. Gives the pieces that it posted, each of them read when it is asked for: so the caller decides how many of them one turn takes.
- * Rejects with what the module threw, and with ERR_WORKER_OUT_OF_MEMORY.
+ * Runs a program module to completion in a thread, with `input` and the port `output` as its `workerData`. Returns the posted
+ * messages, deserialized lazily so that the caller can spread them over event-loop turns. Rejects with the module's error or
+ * ERR_WORKER_OUT_OF_MEMORY.
  */
 export async function runThread(name: string, input: unknown): Promise<Iterable<unknown>> {
   const module = programModule(name)
@@ -40,7 +40,7 @@ export async function runThread(name: string, input: unknown): Promise<Iterable<
   }
 }
 
-/** Threads that stay, and do one job after the other. */
+/** Long-lived threads that run one job at a time. */
 export const nodeThreads: Threads = { start: (module, heapBytesMax) => new NodeThread(module, heapBytesMax) }
 
 class NodeThread implements Thread {

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copies topics and payloads, one after the other, mostly between the same two buffers: from a chunk of a socket into a batch, and from a batch into the output of a connection.
-// `Buffer.copy` makes an array for each call, and each byte that is read from a Buffer costs as much as eight through a view (D-158).
+// Fast copies of small ranges, such as topics and payloads, that recur between the same two buffers. `Buffer.copy` allocates a typed
+// array per call, and a DataView moves eight bytes for the cost of one Buffer access (D-158).
 
 /** Up to this size, copying byte by byte beats `Buffer.copy`. */
 const BY_BYTE_MAX = 32
 /** Up to this size, views beat `Buffer.copy`. */
 export const BY_VIEW_MAX = 288
-/** Uses of the same buffer before a view is made of it: lone messages, each from another socket, would not repay one. */
+/** A view only pays off for a buffer that is used repeatedly. */
 const USES_BEFORE_VIEW = 3
 
 const EMPTY: Buffer = Buffer.alloc(0)
 
-/** A view of the buffer that is used again and again. Keeps that buffer alive until another one comes. */
+/** Caches a DataView of the most recently used buffer, which keeps that buffer alive. */
 export class RepeatedView {
   #bytes = EMPTY
   #uses = 0
@@ -47,7 +47,7 @@ export class ByteCopier {
   }
 }
 
-/** Copies `source[start, end)` to `target` at `to`, where there is room; the two do not overlap. Returns the place after the copy. */
+/** Copies `source[start, end)` to `target` at `to` and returns the end offset. The range must fit and must not overlap. */
 export function copyBytes(target: Buffer, to: number, source: Buffer, start: number, end: number): number {
   const size = end - start
   if (size > BY_BYTE_MAX) source.copy(target, to, start, end)
@@ -59,7 +59,7 @@ export function copyBytes(target: Buffer, to: number, source: Buffer, start: num
 export function copyByViews(target: DataView, to: number, source: DataView, start: number, end: number): number {
   let from = start
   let at = to
-  // A double is the widest value that costs no allocation. It keeps its bits unless they stand for NaN: from there on the loop of integers takes over.
+  // A double is the widest value that needs no allocation. NaN may not keep its bit pattern, so the integer loop takes over there.
   for (; from + 16 <= end; from += 16, at += 16) {
     const first = source.getFloat64(from, true)
     const second = source.getFloat64(from + 8, true)

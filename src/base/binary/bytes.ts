@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Integers in bytes, big-endian. Those of more than 32 bits are u64 on disk and wire, and safe integers in memory.
+// Big-endian integer access. Integers wider than 32 bits are u64 on disk and on the wire, and safe integers in memory.
 import { assert } from '../assert.ts'
 
 const HIGH = 0x1_0000_0000
 
-// For the fields of each message. The methods of Buffer check their arguments, which costs several times the access; here the caller knows that the place
-// is within the bytes. A value is cut to its width, and loses its fraction.
+// Unchecked accessors for the hot path, where Buffer's argument checks cost several times the access. The caller guarantees the
+// bounds. Setters truncate to the field width.
 
 export const getUint16 = (from: Buffer, at: number): number => ((from[at] as number) << 8) | (from[at + 1] as number)
 
@@ -33,7 +33,7 @@ export function writeUint64(into: Buffer, value: number, at: number): void {
   setUint32(into, at + 4, value)
 }
 
-/** Reads a u64, big-endian; NaN when it is beyond the safe integers, which no honest writer produces. */
+/** Returns NaN beyond the safe integers, which valid data never contains. */
 export function readUint64(from: Buffer, at: number): number {
   checkPlace(from, at)
   const value = getUint32(from, at) * HIGH + getUint32(from, at + 4)

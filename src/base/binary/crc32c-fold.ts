@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shortens a long input to some hundred bytes that have the same CRC-32C, with nothing but XOR, sixteen bytes a step (D-836).
+// Folds a long input into a few hundred bytes with the same CRC-32C, using only 16-byte XORs (D-836).
 //
 // The polynomial of CRC-32C divides y^209 + y^144 + y^54 + y^39 + y^14 + 1, for y = x and so for y = x^32. Adding a multiple of it to a message does not change
 // the CRC. So the first word of a message may be dropped if it is XORed into the words 65, 155, 170, 195 and 209 places after it, and then the next, until
 // 209 words are left. JavaScript has no vector instructions, so this one loop is WebAssembly. It is assembled here: there is no binary and no further compiler.
 
-/** In bytes: where each byte is XORed into, counted from itself. */
+/** Byte distances from a word to the words it is XORed into. */
 const DISTANCES: readonly number[] = [65, 155, 170, 195, 209].map((words) => 4 * words)
 const REACH = 4 * 209
 const STEP = 16
 
-/** A shorter input is summed faster by tables alone. */
+/** Below this size, the table-driven loop is faster. */
 export const FOLDED_BYTES_MIN = 2048
-/** Of one call: input that is copied stays in the processor's cache until it is folded. */
+/** Limit per call, so that the copied input stays in the CPU cache. */
 export const FOLDED_BYTES_MAX = 48 * 1024
 
-// The memory, one page of 64 KiB: zeros that stand for what is before the input | the part that is dropped | zeros | … | the rest.
+// Layout of the 64 KiB page: leading zeros | body, which is folded away | zeros | … | remainder.
 const BODY_AT = 1024
 export const REST_AT = 60 * 1024
 
@@ -30,7 +30,7 @@ declare const WebAssembly: {
 }
 
 export class Folder {
-  /** A Buffer, as all other inputs of the table loop are: a second kind of array would slow that loop down. */
+  /** A Buffer, like every other input of the table loop, which keeps that loop monomorphic. */
   readonly memory: Buffer
   readonly #fold: Fold
 
@@ -50,8 +50,8 @@ export class Folder {
   }
 
   /**
-   * Leaves bytes in `memory`, from REST_AT up to the returned place, that take a CRC register from 0 to where `bytes` take it from `register`. The length of
-   * `bytes` is between FOLDED_BYTES_MIN and FOLDED_BYTES_MAX.
+   * Writes a remainder to `memory` from REST_AT to the returned offset. Its CRC from a zero register equals the CRC of `bytes` from
+   * `register`. `bytes.length` must be within FOLDED_BYTES_MIN and FOLDED_BYTES_MAX.
    */
   shorten(bytes: Uint8Array, register: number): number {
     const { memory } = this
@@ -60,7 +60,7 @@ export class Folder {
     const restEnd = REST_AT + end - bodyEnd
     memory.set(bytes, BODY_AT)
     memory.writeInt32LE(memory.readInt32LE(BODY_AT) ^ register, BODY_AT)
-    // The rest takes from the part that is dropped, and not from itself.
+    // Move the remainder away, so that only the body is XORed into it.
     memory.copyWithin(REST_AT, bodyEnd, end).fill(0, bodyEnd, end)
     this.#fold(BODY_AT, BODY_AT - REACH, bodyEnd)
     this.#fold(REST_AT, bodyEnd - REACH, restEnd)

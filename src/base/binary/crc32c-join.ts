@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The CRC-32C of bytes that follow each other, from the CRCs of the parts: no byte is looked at again.
+// Combines the CRC-32Cs of adjacent ranges without rereading their bytes.
 //
 // A CRC is a remainder of polynomials over GF(2), with the coefficient of x^0 in the highest bit. Appending n bytes multiplies the CRC of what is before them by x^8n.
 import { POLYNOMIAL } from './crc32c.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// CRC-32C (Castagnoli, RFC 3720 appendix B.4), by tables, eight bytes a step. Long inputs are shortened first.
+// CRC-32C (Castagnoli, RFC 3720 appendix B.4) with slicing-by-8 tables. Long inputs are folded first.
 import { must } from '../assert.ts'
 import { FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, Folder, REST_AT } from './crc32c-fold.ts'
 

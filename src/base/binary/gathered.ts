@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bytes on their way to a socket, in pieces. Each layer puts its headers around the large pieces and copies only the small ones: a copy of a batch costs fresh memory,
-// and with that collections of garbage, for each node that it is sent to.
+// Buffer lists for vectored writes. Each layer adds its headers around large buffers and copies only small ones, which avoids
+// allocating a copy of every batch for every peer.
 import { assert } from '../assert.ts'
 
-/** The bytes of all pieces, one after the other. None of them may change afterwards. */
+/** The concatenation of one or more buffers, none of which may be modified afterwards. */
 export type Gathered = Buffer | readonly Buffer[]
 
-/** A piece of its own costs about as much as copying so many bytes. */
+/** A separate buffer costs about as much as copying this many bytes. */
 const COPIED_BYTES_MAX = 4_000
 
 export const isOnePiece = (bytes: Gathered): bytes is Buffer => !Array.isArray(bytes)
@@ -28,15 +28,15 @@ export function copiedCountOf(bytes: Gathered): number {
   return count
 }
 
-/** Puts headers and pieces together. Headers are written into `small` at `at`, by the caller. */
+/** Assembles headers and payloads. The caller writes headers directly into `small` at `at`. */
 export class GatherWriter {
   readonly small: Buffer
   at = 0
   #pieces: Buffer[] | undefined
-  /** What is before it in `small` is among the pieces. */
+  /** Offset up to which `small` is already in `#pieces`. */
   #cut = 0
 
-  /** `smallBytes`: those of the headers, and `copiedCountOf` all that is going to be added. */
+  /** `smallBytes` is the size of the headers plus `copiedCountOf` everything that will be added. */
   constructor(smallBytes: number) {
     this.small = Buffer.allocUnsafe(smallBytes)
   }
@@ -52,7 +52,7 @@ export class GatherWriter {
 
   /** One buffer when nothing large was added. */
   finish(): Gathered {
-    assert(this.at === this.small.length, 'what is gathered has the size that was counted')
+    assert(this.at === this.small.length, 'the written size equals the reserved size')
     return this.#pieces === undefined ? this.small : this.#cutHere()
   }
 
@@ -64,7 +64,7 @@ export class GatherWriter {
   }
 }
 
-/** A header of `headerBytes`, which the caller writes into `small`, and `bytes` behind it. */
+/** Reserves `headerBytes` at the start of `small` for the caller, followed by `bytes`. */
 export function behindHeader(headerBytes: number, bytes: Gathered): GatherWriter {
   const writer = new GatherWriter(headerBytes + copiedCountOf(bytes))
   writer.at = headerBytes
@@ -72,7 +72,7 @@ export function behindHeader(headerBytes: number, bytes: Gathered): GatherWriter
   return writer
 }
 
-/** What is left of the buffers after their first `length` bytes. Empty ones are left out. */
+/** Drops the first `length` bytes and any empty buffers. */
 export function withoutPrefix(buffers: readonly Buffer[], length: number): Buffer[] {
   const rest: Buffer[] = []
   let skip = length

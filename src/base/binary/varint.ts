@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes numbers of variable length: seven bits in a byte, the lowest first, the high bit set in all bytes but the last. All safe integers that are not negative.
+// Unsigned LEB128 encoding of non-negative safe integers.
 import { assert } from '../assert.ts'
 
 export const SEVEN_BITS = 0x80

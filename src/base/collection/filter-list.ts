@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// A list whose items have topic filters, searched by topic: settings of topics, rules. It may have a hundred thousand items.
+// An ordered list of items with topic filters, such as topic settings, indexed for lookup by topic. Scales to 100,000 items.
 import { FilterShapes } from './filter-shapes.ts'
 
 const NOWHERE: readonly number[] = []
 
 interface Index {
   readonly shapes: FilterShapes
-  /** The places of the items with each filter, rising. */
+  /** Ascending item indexes by filter. */
   readonly places: ReadonlyMap<string, readonly number[]>
 }
 
 export class FilterList<Item extends { readonly filter: string }> {
   readonly items: readonly Item[]
-  /** Made by the first search: many lists are replaced without one. */
+  /** Built lazily: many lists are replaced before their first lookup. */
   #index: Index | undefined
 
   constructor(items: readonly Item[]) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the filters that match a topic among very many, for whoever has them in a Map or a Set by their text.
+// Matches a topic against a large set of filters that the caller keeps in a Map or Set.
 //
-// Many filters have few shapes: 'plant/7/+/temp' and 'plant/8/+/flow' have their wildcards in the same places. Of each shape only one filter can match a topic. So a
-// search costs one look-up for each shape, and needs no tree, which would have a Map for each level of each filter.
+// Filters are grouped by shape, the positions of their wildcards: 'plant/7/+/temp' and 'plant/8/+/flow' share one. At most one filter
+// per shape matches a topic, so a search costs one lookup per shape and avoids a trie's Map per level.
 import { hasWildcard } from '../topic-filter.ts'
 
 /** Where a filter has wildcards: a character for each level, '+', '#' or LITERAL. */
@@ -11,7 +11,7 @@ type Shape = string
 const LITERAL = '.'
 
 export class FilterShapes {
-  /** How many filters with wildcards have each. */
+  /** Number of wildcard filters per shape. */
   readonly #counts = new Map<Shape, number>()
 
   constructor(filters: Iterable<string> = []) {
@@ -24,7 +24,7 @@ export class FilterShapes {
     this.#counts.set(shape, (this.#counts.get(shape) ?? 0) + 1)
   }
 
-  /** Of a filter that was added. */
+  /** `filter` must have been added. */
   remove(filter: string): void {
     if (!hasWildcard(filter)) return
     const shape = shapeOf(filter)
@@ -33,7 +33,7 @@ export class FilterShapes {
     else this.#counts.delete(shape)
   }
 
-  /** Different filters that all match the topic. Every added filter that matches it is among them. */
+  /** Distinct filters that match the topic: a superset of the added filters that do. */
   candidates(topic: string): readonly string[] {
     const found = hasWildcard(topic) ? [] : [topic]
     if (this.#counts.size === 0) return found
@@ -60,7 +60,7 @@ function shapeOf(filter: string): Shape {
 
 /** The filter of a shape that matches the topic with these levels; undefined when none does. */
 function filterOf(shape: Shape, levels: readonly string[]): string | undefined {
-  // '#' also stands for the level above it [MQTT-4.7.1-2].
+  // '#' also matches the parent level [MQTT-4.7.1-2].
   if (shape.endsWith('#') ? levels.length < shape.length - 1 : levels.length !== shape.length) return undefined
   // A leading wildcard never matches a topic that begins with '$' [MQTT-4.7.2-1].
   if (shape[0] !== LITERAL && levels[0]?.startsWith('$')) return undefined

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A binary heap: the smallest element first.
+// A binary min-heap.
 import { must } from '../assert.ts'
 
 export class Heap<T> {
   readonly #items: T[] = []
   readonly #before: (a: T, b: T) => boolean
 
-  /** `before` must be a total order, so that equal runs give equal results. */
+  /** `before` must be a total order, so that results are deterministic. */
   constructor(before: (a: T, b: T) => boolean) {
     this.#before = before
   }

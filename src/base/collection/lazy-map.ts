@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Maps and sets for owners of whom there are many, and of whom most never put anything in: each takes memory with its first entry only. An empty one of the language takes 200 bytes.
+// A Map and a Set that allocate on first insert. An empty built-in collection takes 200 bytes, which adds up across many mostly idle
+// owners.
 
 const NO_ENTRIES: ReadonlyMap<never, never> = new Map<never, never>()
 const NO_VALUES: ReadonlySet<never> = new Set<never>()
@@ -24,7 +25,6 @@ export class LazyMap<Key, Value> {
     this.#map.set(key, value)
   }
 
-  /** False when it was not there. */
   delete(key: Key): boolean {
     return this.#map?.delete(key) === true
   }
@@ -58,7 +58,6 @@ export class LazySet<Value> {
     this.#set.add(value)
   }
 
-  /** False when it was not there. */
   delete(value: Value): boolean {
     return this.#set?.delete(value) === true
   }

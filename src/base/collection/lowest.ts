@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// One page of entries that are kept in no order.
+// Top-k selection, for paging through unordered collections.
 
-/** The `count` entries with the lowest keys, ascending by code unit; no two have the same. Goes through all of them once, and sorts few. */
+/** The `count` entries with the lowest keys, in code unit order. Keys must be unique. Takes one pass and O(count) memory. */
 export function lowest<T>(entries: Iterable<T>, count: number, keyOf: (entry: T) => string): readonly T[] {
   if (count === 0) return []
   const byKey = (a: T, b: T): number => (keyOf(a) < keyOf(b) ? -1 : 1)
   const kept: T[] = []
-  /** No entry from this key on is among them. */
+  /** Keys at or above this bound cannot be in the result. */
   let end: string | undefined
   for (const entry of entries) {
     if (end !== undefined && keyOf(entry) >= end) continue

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// A list that grows at its end and shrinks at either end, in an array that it goes round in. An array that is copied or cut now and then would do, but V8 keeps what
-// an abandoned old array points to until its next full collection: batches that pass through it would grow old (D-156).
+// A growable ring buffer. With a periodically sliced array, the abandoned arrays would keep their batches alive until a full
+// collection and promote them to V8's old generation (D-156).
 
-/** A power of two, as all capacities. */
+/** Capacities are powers of two. */
 const CAPACITY_MIN = 4
 /** A larger array is halved when less than a quarter of it is used. */
 const CAPACITY_KEPT_MAX = 1024
@@ -16,7 +16,7 @@ export class Ring<T> {
     return this.#size
   }
 
-  /** Counted from the oldest, which is at 0. Undefined outside of the list. */
+  /** Index 0 is the oldest item. Undefined if out of range. */
   at(index: number): T | undefined {
     return index >= 0 && index < this.#size ? this.#slots[this.#slotOf(index)] : undefined
   }
@@ -39,7 +39,7 @@ export class Ring<T> {
     return this.#take(slot)
   }
 
-  /** The items [from, to), all of which are in the list. */
+  /** The range [from, to) must be within bounds. */
   slice(from: number, to: number): T[] {
     const items: T[] = []
     for (let index = from; index < to; index++) items.push(this.#slots[this.#slotOf(index)] as T)

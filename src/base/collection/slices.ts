@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A long list in pieces, for work that must not take all of it in one go.
+// Splits an iterable into fixed-size chunks.
 
-/** Takes items from `items` only as slices are asked for. No slice is empty. */
+/** Consumes `items` lazily. Never yields an empty slice. */
 export function* slicesOf<T>(items: Iterable<T>, size: number): Generator<readonly T[]> {
   let slice: T[] = []
   for (const item of items) {

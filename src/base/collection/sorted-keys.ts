@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A set of texts in the order of their code units, for lists in pages: a page costs its own length, however many keys there are.
+// A set of strings sorted by code unit. Reading a page costs time proportional to the page, not to the set.
 import { partitionPoint } from './binary-search.ts'
 
-/** Keys in one chunk before it is split: adding a key moves at most so many. */
+/** Chunks split above this size, which bounds the cost of an insert. */
 const CHUNK_MAX = 512
 
 export class SortedKeys {
-  /** Ascending, none empty but a single first one. */
+  /** Ascending. A chunk is empty only if the set is. */
   readonly #chunks: string[][] = [[]]
 
   add(key: string): void {
@@ -27,7 +27,7 @@ export class SortedKeys {
     if (chunk.length === 0 && this.#chunks.length > 1) this.#chunks.splice(at, 1)
   }
 
-  /** The keys behind `key`, ascending; all when it is undefined. The set must not change while they are gone through. */
+  /** The keys greater than `key`, or all if undefined. The set must not change during iteration. */
   *after(key: string | undefined): Iterable<string> {
     let at = key === undefined ? 0 : this.#chunkOf(key)
     let place = 0
@@ -42,13 +42,13 @@ export class SortedKeys {
     }
   }
 
-  /** The last chunk whose first key is not behind `key`. */
+  /** The last chunk whose first key is at most `key`. */
   #chunkOf(key: string): number {
     return partitionPoint(1, this.#chunks.length, (at) => ((this.#chunks[at] as string[])[0] as string) <= key) - 1
   }
 }
 
-/** Where `key` is, or belongs. */
+/** The index or insertion point of `key`. */
 function placeOf(chunk: readonly string[], key: string): number {
   return partitionPoint(0, chunk.length, (at) => (chunk[at] as string) < key)
 }

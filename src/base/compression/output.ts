@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where snappy, LZ4 and Zstandard write what they decompress: bytes of the input, and repetitions of earlier output. It grows with what is written, never with what the input announces.
+// The output buffer of the Snappy, LZ4 and Zstandard decoders. It grows with the bytes written, never with a size that the input
+// declares.
 
 import { PlatformError } from '../error.ts'
 import { ERROR_CODES } from '../error-code.ts'
@@ -51,7 +52,7 @@ export class Output {
     if (isIndependent && this.isStrict) this.#windowStart = this.#at
   }
 
-  /** Appends `length` bytes of `source` from `start` on. The caller has seen that they are there. */
+  /** Appends a literal. The caller has checked the source bounds. */
   literal(source: Uint8Array, start: number, length: number): void {
     const bytes = this.#room(length)
     const at = this.#at
@@ -60,9 +61,9 @@ export class Output {
     this.#at = at + length
   }
 
-  /** Appends `length` bytes that begin `distance` before the end; they may run into the bytes that this appends. Throws invalid. */
+  /** Appends a back-reference, which may overlap its own output. Throws invalid. */
   repeat(distance: number, length: number): void {
-    if (distance <= 0 || distance > this.#at - this.#windowStart) throw undecodable('a repetition begins outside of the content')
+    if (distance <= 0 || distance > this.#at - this.#windowStart) throw undecodable('a back-reference is out of range')
     const bytes = this.#room(length)
     const from = this.#at - distance
     const end = this.#at + length

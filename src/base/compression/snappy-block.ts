@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decompresses a raw block of snappy, as it is in Kafka's batches and RocksDB's tables.
+// Decompresses a raw Snappy block, as used in Kafka batches and RocksDB tables.
 //
 //   block   := content length varint | element*
-//   element := tag u8, whose low two bits say: 0 literal | 1, 2, 3 repetition with a distance of 11, 16, 32 bits, little-endian
+//   element := tag u8, whose low two bits say: 0 literal | 1, 2, 3 back-reference with a distance of 11, 16, 32 bits, little-endian
 import type { Sliced } from '../pace/slicer.ts'
 import { type Output, requireBytes, undecodable } from './output.ts'
 
-/** The tag of a longer literal says how many bytes its length has. */
+/** For longer literals, the tag holds the size of the length field. */
 const LITERAL_IN_TAG_MAX = 60
 
 /** Throws invalid and tooLarge. */
@@ -42,5 +42,5 @@ export function* decodeSnappyBlock(input: Buffer, start: number, end: number, ou
     else output.repeat(kind === 2 ? input.readUInt16LE(at) : input.readUInt32LE(at), length)
     at += distanceBytes
   }
-  if (output.size !== expectedSize) throw undecodable('a snappy block has not the length that it announces')
+  if (output.size !== expectedSize) throw undecodable('a snappy block does not have its declared length')
 }

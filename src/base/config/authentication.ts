@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The sources of [authentication]: their order, and what must hold between their keys.
+// Query order and validation of the [authentication] sources.
 
 import { repetitionsOf } from './check/repetition.ts'
 import type { Conflict } from './problem.ts'
@@ -8,21 +8,19 @@ import { BUILT_IN_USERS } from './section/authentication-schema.ts'
 
 export type AuthenticationSettings = Config['authentication']
 
-/** The lists of outside sources, in the order in which they are asked unless another one is given. */
+/** The kinds of external source, in default query order. */
 export const SOURCE_LISTS = ['jwt', 'http', 'sql', 'redis', 'ldap'] as const
 
-/** Names of the sources to ask, in order. `own`: of a listener. */
+/** Source names in query order. `own` is a listener's override. */
 export const orderOf = (authentication: AuthenticationSettings, own?: readonly string[]): readonly string[] =>
   own ?? (authentication.sources.length > 0 ? authentication.sources : [BUILT_IN_USERS, ...namesOf(authentication)])
 
-/** Whether others than the built-in users are asked, somewhere. */
 export const hasOutsideSources = (authentication: AuthenticationSettings): boolean =>
   SOURCE_LISTS.some((list) => authentication[list].length > 0)
 
 const namesOf = (authentication: AuthenticationSettings): readonly string[] =>
   SOURCE_LISTS.flatMap((list) => authentication[list].map(({ name }) => name))
 
-/** Inside the lists of sources. */
 export const checkSources = ({ authentication }: Config): readonly Conflict[] => [
   ...checkNames(authentication),
   ...authentication.jwt.flatMap(({ secret, publicKey, jwksUrl }, index) =>
@@ -44,11 +42,11 @@ export const checkSources = ({ authentication }: Config): readonly Conflict[] =>
   ),
 ]
 
-/** Orders name sources that there are. */
+/** Every name in a `sources` list must refer to a configured source. */
 export function checkOrders({ authentication, listener }: Config): readonly Conflict[] {
   const known = [BUILT_IN_USERS, ...namesOf(authentication)]
   const check = (path: string, order: readonly string[] = []): readonly Conflict[] =>
-    order.every((name) => known.includes(name)) ? [] : [{ path, expected: `names of sources that there are: ${known.join(', ')}` }]
+    order.every((name) => known.includes(name)) ? [] : [{ path, expected: `names of configured sources: ${known.join(', ')}` }]
   return [
     ...check('authentication.sources', authentication.sources),
     ...listener.flatMap(({ sources }, index) => check(`${rowPath('listener', index)}.sources`, sources)),
@@ -61,6 +59,6 @@ function checkNames(authentication: AuthenticationSettings): readonly Conflict[]
   )
   return repetitionsOf([BUILT_IN_USERS, ...places.map(({ name }) => name)]).map(({ index }) => ({
     path: places[index - 1]?.path ?? 'authentication',
-    expected: `a name that no other source has; "${BUILT_IN_USERS}" are those of [[security.users]]`,
+    expected: `a name that no other source has; "${BUILT_IN_USERS}" is reserved for [[security.users]]`,
   }))
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which variables of the environment are configuration, and for which key.
+// Maps environment variables to configuration keys.
 
 const PREFIX = 'ROBUSTMQ_'
 
@@ -9,15 +9,15 @@ export const environmentName = (path: string): string => PREFIX + path.toUpperCa
 /** The path that a variable names, known or not. */
 export const pathOfVariable = (variable: string): string => variable.slice(PREFIX.length).toLowerCase().replaceAll('__', '.')
 
-/** Of the operator's commands: whoever has them in a profile can still start a node. */
+/** Read by the CLI. Having them in a shell profile must not prevent a node from starting. */
 const OF_COMMANDS: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN']
 
 export const isConfiguration = (variable: string, text: string): boolean =>
   variable.startsWith(PREFIX) && !OF_COMMANDS.includes(variable) && !isLink(variable, text)
 
 /**
- * Kubernetes sets variables for every Service of the namespace, and Docker for every linked container. Where one is named robustmq, robustmq-http or
- * robustmq-mqtt, they begin as ours do, and ROBUSTMQ_HTTP_PORT even is one of ours: there the value tells.
+ * Recognizes variables injected for Kubernetes Services and Docker links. A service named robustmq or robustmq-http produces names
+ * with our prefix, including ROBUSTMQ_HTTP_PORT, where only the value reveals the origin.
  */
 function isLink(variable: string, text: string): boolean {
   return (

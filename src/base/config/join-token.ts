@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// A join token as text: how a new node finds the cluster, and proves that an operator has sent it. Base64url of JSON.
+// Encodes join tokens as base64url JSON. A token lets a new node find the cluster and prove that an operator authorized it.
 import { isNodeAddress } from '../address.ts'
 import type { NodeAddress } from './key.ts'
 
 export interface JoinToken {
-  /** Which of all tokens: one node can use it. */
+  /** Unique id; only one node can redeem the token. */
   readonly id: string
-  /** Until then the cluster gives its secret for it. */
+  /** Expiry time. */
   readonly endsMs: number
-  /** Known to the operator, to the new node, and to whoever has the secret of the cluster. */
+  /** Proof key, known to the operator, the new node and holders of the cluster secret. */
   readonly key: Buffer
   readonly members: readonly NodeAddress[]
 }
@@ -22,7 +22,7 @@ export function formatJoinToken({ id, endsMs, key, members }: JoinToken): string
   return Buffer.from(text).toString('base64url')
 }
 
-/** Undefined for what is no token, or one of a later version. */
+/** Returns undefined for a malformed token or an unknown version. */
 export function readJoinToken(text: string): JoinToken | undefined {
   try {
     const { version, id, endsMs, key, members } = JSON.parse(Buffer.from(text, 'base64url').toString()) as Readonly<Record<string, unknown>>
@@ -33,7 +33,6 @@ export function readJoinToken(text: string): JoinToken | undefined {
       return undefined
     return { id, endsMs: endsMs as number, key: bytes, members: nodes }
   } catch {
-    // What people paste may be anything.
     return undefined
   }
 }

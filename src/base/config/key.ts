@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The kinds of configuration keys: what each accepts, and how its values are written.
+// The value types of configuration keys, with their parsers and formatters.
 
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
@@ -8,19 +8,19 @@ import { formatDuration, parseDuration } from './text/duration.ts'
 import { listed, plain, spelling } from './text/plain.ts'
 import { formatSize, parseSize } from './text/size.ts'
 
-/** What is accepted as a value, and how it is written. */
+/** Parses and formats one type of value. */
 export interface Kind<T> {
   /** Completes 'expected …'. */
   readonly expected: string
   /** Present when values may hold secrets or references to them; see secret-key.ts. */
   readonly secret?: { readonly isPublicUrl: boolean; readonly isDeferred: boolean; readonly pattern: { test(text: string): boolean } }
-  /** Its values are paths of files, which may begin with the home directory. */
+  /** Values are file paths and may start with the home directory. */
   readonly path?: boolean
-  /** What is wrong with a value that is not accepted, where that is known. Takes the place of `expected`. */
+  /** A more specific replacement for `expected`, given the rejected value. */
   explain?(value: unknown): string | undefined
-  /** Takes a value of TOML; undefined when it is not accepted. */
+  /** Parses a TOML value; undefined if invalid. */
   parse(value: unknown): T | undefined
-  /** Takes text from the environment or the command line, without the quotes of TOML. */
+  /** Parses an unquoted string from the environment or the command line. */
   parseText(text: string): T | undefined
   /** Writes a value as TOML. */
   format(value: T): string
@@ -40,14 +40,14 @@ export interface Key<T> extends Kind<T> {
 
 export type Presence = 'required' | 'optional'
 
-/** A key of the tables in a list. It has no default: left out, it is a mistake, or its property is absent when it is optional. */
+/** A key in a list's tables. It has no default: omitting it is an error unless it is optional. */
 export interface Column<T, P extends Presence = 'required'> extends Kind<T> {
   /** What the key does, in one line. */
   readonly text: string
-  /** What config.toml shows. */
+  /** Shown in the reference. */
   readonly example: T
   readonly presence: P
-  /** Its value is an object with all keys of a table that no other column takes. Whoever uses them checks them. */
+  /** Collects all keys that match no other column. The consumer validates them. */
   readonly takesOthers?: boolean
 }
 
@@ -60,7 +60,7 @@ export interface Section<E extends Entries = Entries> {
 export interface Tables<C extends Columns = Columns> {
   readonly text: string
   readonly columns: C
-  /** As of a key. */
+  /** Whether a change takes effect on SIGHUP. */
   readonly reload: boolean
 }
 
@@ -104,7 +104,7 @@ export const tables = <const C extends Columns>(
 
 export const optional = <T>(column: Column<T>): Column<T, 'optional'> => ({ ...column, presence: 'optional' })
 
-/** As they are in the file. Texts are not shown: some of them may hold a password. */
+/** A catch-all column. Strings are masked when formatted, since they may hold passwords. */
 export const otherKeys = (options: ColumnOptions<OtherKeys>): Column<OtherKeys> => ({
   ...options,
   presence: 'required',
@@ -115,7 +115,7 @@ export const otherKeys = (options: ColumnOptions<OtherKeys>): Column<OtherKeys> 
   format: (value) => `{ ${Object.entries(value).map(([name, member]) => `${name} = ${shownValue(member)}`)} }`,
 })
 
-/** A value of a key that nobody here knows. */
+/** Formats the value of a key outside the schema, masking anything that could be a secret. */
 export const shownValue = (value: unknown): string => (typeof value === 'number' || typeof value === 'boolean' ? String(value) : HIDDEN)
 
 export type OtherKeys = Readonly<Record<string, unknown>>
@@ -133,7 +133,7 @@ export interface ColumnOptions<V> {
   readonly example: V
 }
 
-/** Each kind makes a key of a section when it is given a default, and a key of a table when it is given an example. */
+/** Builds a section key if `options` has a default, or a table column if it has an example. */
 export function entry<T>(options: KeyOptions<unknown> | ColumnOptions<unknown>, kind: Kind<T>): Key<T> | Column<T> {
   const { text } = options
   const accepted = (value: unknown): T => must(kind.parse(value), 'a default or example is a value that its own key accepts')
@@ -163,7 +163,7 @@ export function text(options: (KeyOptions<string> | ColumnOptions<string>) & Tex
     path,
     explain: (value) => {
       if (typeof value === 'string') return options.explain?.(value)
-      return typeof value === 'number' || typeof value === 'boolean' ? `a text in quotes: ${expected}` : undefined
+      return typeof value === 'number' || typeof value === 'boolean' ? `a quoted string: ${expected}` : undefined
     },
     parse: (value) => (typeof value === 'string' ? parseText(value) : undefined),
     parseText,
@@ -171,7 +171,7 @@ export function text(options: (KeyOptions<string> | ColumnOptions<string>) & Tex
   })
 }
 
-/** Different texts of one pattern; at least one in a column, where a list of none would be a condition that nothing meets. */
+/** A list of distinct strings. A column needs at least one, because an empty condition would never match. */
 export function texts(options: KeyOptions<readonly string[]> & TextRange): Key<readonly string[]>
 export function texts(options: ColumnOptions<readonly string[]> & TextRange): Column<readonly string[]>
 export function texts(
@@ -187,8 +187,8 @@ export function texts(
       : undefined
   }
   return entry(options, {
-    expected: `a list of different texts, each ${expected}`,
-    explain: (value) => (typeof value === 'string' && listed(value).every(isText) ? 'a list of texts, ["…", "…"]' : undefined),
+    expected: `a list of distinct strings, each ${expected}`,
+    explain: (value) => (typeof value === 'string' && listed(value).every(isText) ? 'a list of strings, ["…", "…"]' : undefined),
     parse,
     parseText: (value) => parse(value.trim() === '' ? [] : listed(value)),
     format: (value) => `[${value.map((part) => JSON.stringify(part)).join(', ')}]`,
@@ -217,13 +217,13 @@ export function integer(options: (KeyOptions<number> | ColumnOptions<number>) & 
   })
 }
 
-/** An integer, also in quotes. */
+/** Also accepts a quoted integer. */
 function numberOf(value: unknown): number | undefined {
   const number = typeof value === 'string' && /^-?\d{1,16}$/.test(plain(value)) ? Number(plain(value)) : value
   return typeof number === 'number' && Number.isSafeInteger(number) ? number : undefined
 }
 
-/** Different integers of one range, at least one. */
+/** A non-empty list of distinct integers. */
 export function integers(options: KeyOptions<readonly number[]> & IntegerRange): Key<readonly number[]>
 export function integers(options: ColumnOptions<readonly number[]> & IntegerRange): Column<readonly number[]>
 export function integers(
@@ -236,7 +236,7 @@ export function integers(
     return members.length > 0 && members.every(isMember) && new Set(members).size === members.length ? members : undefined
   }
   return entry(options, {
-    expected: `a list of different integers from ${min} to ${max}`,
+    expected: `a list of distinct integers from ${min} to ${max}`,
     parse,
     parseText: (value) => parse(listed(value)),
     format: (value) => `[${value.join(', ')}]`,
@@ -262,7 +262,6 @@ export function boolean(options: KeyOptions<boolean> | ColumnOptions<boolean>): 
   })
 }
 
-/** Where a node of the cluster is reached. */
 export interface NodeAddress {
   readonly node: number
   /** 'host:port' */
@@ -271,7 +270,7 @@ export interface NodeAddress {
 
 const NODE_ID = /^[1-9]\d{0,4}$/
 
-/** A table of node ids and addresses; as text, 'id=address,id=address'. Its value ascends by id. */
+/** A table of node ids and addresses, or the string 'id=address,id=address'. The result is sorted by id. */
 export function nodeAddresses(options: KeyOptions<Readonly<Record<string, string>>>): Key<readonly NodeAddress[]> {
   const parse = (value: unknown): readonly NodeAddress[] | undefined => {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined
@@ -297,7 +296,7 @@ interface DurationRange {
   readonly max: string
   /** Also accepts "never", which is Infinity. */
   readonly never?: boolean
-  /** Also accepts a number without unit: where MQTT counts in seconds, nobody means anything else. */
+  /** Also accepts a bare number as seconds, for values that MQTT defines in seconds. */
   readonly seconds?: boolean
 }
 
@@ -354,9 +353,8 @@ export function size(options: (KeyOptions<string> | ColumnOptions<string>) & Siz
 
 interface Members<T extends string> {
   readonly values: readonly T[]
-  /** Other names for them. */
   readonly aliases?: Readonly<Record<string, T>>
-  /** The way out for a value that is none of them, where one is known. */
+  /** Returns advice for a known invalid value. */
   explain?(value: unknown): string | undefined
 }
 
@@ -375,7 +373,7 @@ export function choice<const T extends string>(options: (KeyOptions<T> | ColumnO
 
 function memberOf<T extends string>({ values, aliases = {} }: Members<T>, value: unknown): T | undefined {
   if (typeof value !== 'string') return undefined
-  // As nearly all are written, in files with many rules.
+  // Fast path for files with many rules.
   const exact = values.find((known) => known === value)
   if (exact !== undefined) return exact
   const written = spelling(value)
@@ -397,7 +395,7 @@ export function list<const T extends string>(
     return named.has(undefined) || named.size < written.length ? undefined : values.filter((known) => named.has(known))
   }
   return entry(options, {
-    expected: `a list of different names out of ${values.map((value) => `"${value}"`).join(', ')}`,
+    expected: `a list of distinct names from ${values.map((value) => `"${value}"`).join(', ')}`,
     parse,
     parseText: parse,
     format: (value) => `[${value.map((name) => `"${name}"`).join(', ')}]`,

@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listeners that a configuration asks for: those of [mqtt] and [[listener]] for MQTT, and those of [kafka].
+// Derives listener settings from [mqtt], [[listener]] and [kafka].
 import type { ProxyOptions, Transport, VerifyClient } from '../port/network.ts'
 import { type Config, rowPath } from './schema.ts'
 
-/** What a listener says on who is let in. Undefined: what holds for the node. */
+/** A listener's authentication overrides. Undefined members fall back to the node's settings. */
 export interface ListenerAdmission {
   readonly allowAnonymous: boolean | undefined
-  /** Which name of a client certificate is the user name. */
+  /** The client certificate field that becomes the user name. */
   readonly identity: 'none' | 'cn' | 'dn' | undefined
   /** Ways to authenticate; undefined for all. */
   readonly authenticators: readonly string[] | undefined
-  /** Names of the sources that are asked about its clients, in order. */
+  /** Authentication source names, in query order. */
   readonly sources: readonly string[] | undefined
 }
 
-/** Of listeners that say nothing of their own. */
 export const ADMISSION_OF_NODE: ListenerAdmission = Object.freeze({
   allowAnonymous: undefined,
   identity: undefined,
@@ -23,33 +22,33 @@ export const ADMISSION_OF_NODE: ListenerAdmission = Object.freeze({
 })
 
 export interface ListenerSettings {
-  /** Those of [mqtt] are named after their transport. */
+  /** The [mqtt] listeners are named after their transport. */
   readonly name: string
   readonly transport: Transport
-  /** What the line that says where the node listens calls it; absent for MQTT. */
+  /** URL scheme in the ready line; absent for MQTT. */
   readonly scheme?: string
   readonly host: string
   readonly port: number
   /** For WebSocket. */
   readonly path: string
-  /** For WebSocket: of pages of other hosts. Empty when nothing is said about them. */
+  /** Allowed cross-origin WebSocket origins; empty if not configured. */
   readonly origins: readonly string[]
   readonly connectionsMax: number
   readonly admission: ListenerAdmission
-  /** Messages and bytes a second of all its connections; 0: no limit. */
+  /** Per-second limits across all connections of the listener; 0 means unlimited. */
   readonly maxMessageRate: number
   readonly maxByteRate: number
-  /** There for 'tls' and 'wss', unless the configuration is refused for the lack of it. */
+  /** Present for 'tls' and 'wss' in any valid configuration. */
   readonly tls: TlsSettings | undefined
   /** The ALPN identifiers that a 'tls' listener accepts. Without any, ALPN is not negotiated. */
   readonly alpn?: readonly string[]
-  /** Absent unless it takes client addresses from proxies. */
+  /** Present if client addresses come from a proxy. */
   readonly proxy?: ProxyOptions
-  /** The key that says where it listens, for messages. */
+  /** The key that set `host`, for error messages. */
   readonly hostPath: string
 }
 
-/** Names of files. */
+/** Certificates and keys are given as file paths. */
 export interface TlsSettings {
   readonly pair: KeyPairFiles
   readonly others: readonly KeyPairFiles[]
@@ -88,7 +87,7 @@ export function kafkaListenersOf({ kafka, mqtt, tls, security }: Config): readon
   return both.filter(({ port }) => port !== 0)
 }
 
-/** Those of [mqtt] that have a port but no certificate, and therefore are not open. */
+/** The [mqtt] TLS transports that stay closed for lack of a certificate. */
 export const closedListeners = ({ mqtt, tls }: Config): readonly Transport[] =>
   hasPair(tls) ? [] : portsOf(mqtt).flatMap(([transport, port]) => (isTls(transport) && port !== 0 ? [transport] : []))
 
@@ -165,7 +164,7 @@ export const admissionOf = ({ allowAnonymous, identity, authenticators, sources 
   sources,
 })
 
-/** A listener that shows a certificate of its own takes both parts of it from its table. */
+/** A listener overrides the certificate and key together or not at all. */
 function tlsOf(own: Partial<Config['listener'][number]>, tls: Config['tls']): TlsSettings | undefined {
   const pair = own.cert === undefined && own.key === undefined ? tls : own
   if (!hasPair(pair)) return undefined

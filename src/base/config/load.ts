@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Builds the configuration from its layers: defaults, file, what was set at run time, environment, command line. The later layer wins; mistakes of every layer are told, all at once.
+// Builds the configuration from layers: defaults, file, runtime overrides, environment, command line. Later layers win. Errors from
+// all layers are reported together.
 
 import { onlyServesClients } from '../broker-node.ts'
 import { hasReference, referencesIn } from '../secret/reference.ts'
@@ -20,10 +21,10 @@ import { spelling, unquoted } from './text/plain.ts'
 import { type TableLines, tomlLines } from './text/toml-lines.ts'
 
 export interface ConfigFile {
-  /** As the user named it. */
+  /** The path as the user gave it. */
   readonly name: string
   readonly text: string
-  /** What a TOML parser makes of the text. */
+  /** The parsed TOML. */
   readonly table: Readonly<Record<string, unknown>>
 }
 
@@ -34,7 +35,7 @@ export interface ConfigLayers extends SecretSources {
   readonly settings?: readonly string[]
 }
 
-/** By path: each key, and each list of tables as a whole, since it may be long. */
+/** Settings by path. A list of tables is a single entry, since it may be long. */
 export type Settings = ReadonlyMap<string, Setting>
 
 export interface LoadedConfig {
@@ -56,14 +57,14 @@ export function loadConfig(layers: ConfigLayers): LoadOutcome {
   return loader.finish(layers)
 }
 
-/** What is wrong with each of these values by itself. */
+/** Validates each runtime override in isolation. */
 export function problemsOf(runtime: RuntimeValues): readonly ConfigProblem[] {
   const loader = new Loader(undefined)
   loader.readRuntime(runtime)
   return loader.problems
 }
 
-/** Makes a configuration out of settings that are each acceptable, unless they do not go together. Lists must have been accepted by `checkLists`. */
+/** Derives dependent defaults, builds the configuration and runs the cross-key checks. Lists must have passed `checkLists`. */
 export function settle(settings: Map<string, Setting>, check = checkRelations): LoadOutcome {
   derive(settings)
   const config = buildConfig((path) => settings.get(path)?.value)
@@ -75,7 +76,7 @@ export function settle(settings: Map<string, Setting>, check = checkRelations): 
   return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'loaded', config, settings }
 }
 
-/** As the reader of a problem may see it. Undefined for a key that a table leaves out. */
+/** Formats a value for an error message, masking secrets. Undefined for an omitted key. */
 function shownAt(path: string, value: unknown): string | undefined {
   if (value === undefined) return undefined
   const [, list = '', name] = /^([^[]*)\[\d+\]\.(.*)$/.exec(path) ?? []
@@ -83,7 +84,7 @@ function shownAt(path: string, value: unknown): string | undefined {
   return (PLACES.get(path)?.key ?? column)?.format(value) ?? showValue(value)
 }
 
-/** Of a key, a list, a table in a list ('topic[0]'), or a key in a table. */
+/** `path` may name a key, a list, a table ('topic[0]') or a key in a table. */
 function settingAt(settings: Settings, path: string): Setting {
   const [, list = path, place, name] = /^([^[]*)\[(\d+)\](?:\.(.*))?$/.exec(path) ?? []
   const setting = settings.get(list) ?? { value: undefined, source: DEFAULT }
@@ -101,14 +102,14 @@ function derive(settings: Map<string, Setting>): void {
   deriveKafkaBind(settings)
 }
 
-/** Whoever has opened the node to MQTT clients of other machines, as the container image does, means Kafka clients too. */
+/** kafka.bind defaults to mqtt.bind, so one key exposes both protocols, as in the container image. */
 function deriveKafkaBind(settings: Map<string, Setting>): void {
   const bind = settings.get('kafka.bind')
   const isOn = ['kafka.port', 'kafka.tls_port'].some((path) => settings.get(path)?.value !== 0)
   if (isOn && bind?.source.kind === 'default') settings.set('kafka.bind', { ...bind, value: settings.get('mqtt.bind')?.value })
 }
 
-/** A join token says who is in the cluster, and that this node is not. */
+/** A join token supplies the defaults of meta_addrs and join. */
 function deriveMembers(settings: Map<string, Setting>): void {
   const token = readJoinToken(String(settings.get('cluster.join_token')?.value ?? ''))
   if (token === undefined) return
@@ -120,7 +121,7 @@ function deriveMembers(settings: Map<string, Setting>): void {
   set('join', !onlyServesClients((settings.get('roles')?.value ?? []) as readonly string[]))
 }
 
-/** Where there are users, clients without a name are let in only by a deliberate setting. */
+/** Once users are configured, anonymous access requires an explicit setting. */
 function deriveAnonymous(settings: Map<string, Setting>): void {
   const anonymous = settings.get('security.allow_anonymous')
   if (anonymous?.source.kind !== 'default') return
@@ -170,7 +171,7 @@ class Loader {
           const tables = lines.tables.get(written)
           const sourceOf: SourceOf = (index, key) => {
             if (index === undefined) return source
-            // A section below the list is written as a key of its table, but has a header.
+            // A subsection parses as a key of its table, but has its own header line.
             const header = lines.paths.get(`${rowPath(written, index)}.${key}`)
             return header === undefined ? sourceInTable({ value, source, lines: tables }, index, key) : { ...source, line: header }
           }
@@ -218,12 +219,12 @@ class Loader {
     this.#settings.set(path, { value: rows, source: sourceOf(), lines })
   }
 
-  /** From the environment or the command line. */
+  /** Sets a key from its string form. */
   #setText(written: string, text: string, source: Source): void {
     const path = PATHS_BY_SPELLING.get(spelling(written))
     const key = PLACES.get(path ?? '')?.key
     const list = LISTS.get(path ?? '')
-    // Nodes compare secrets, and the quotes around one have always been a part of it.
+    // Quotes around a secret are part of it. Stripping them would break authentication with older nodes.
     const value = key?.secret?.isPublicUrl === false && !hasReference(text) ? text.trim() : unquoted(text)
     if (path !== undefined && list !== undefined) this.#setJson(path, list, text, source)
     else if (path === undefined || key === undefined) this.#refuseUnknown(written, source)
@@ -280,7 +281,7 @@ class Loader {
 
 const lineOf = ({ source }: ConfigProblem): number => (source.kind === 'file' ? (source.line ?? 0) : 0)
 
-/** The path of a section with a point after it, and the same as it is written in the file. */
+/** A section's path prefix, in canonical form and as spelled in the file. */
 interface Written {
   readonly path: string
   readonly written: string

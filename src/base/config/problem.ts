@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is wrong with a configuration, told so that the reader can put it right.
+// Configuration errors and their formatting.
 import { isUrl, MASK, maskUrl } from '../secret/mask.ts'
 
 /** Where a value comes from. */
@@ -8,12 +8,12 @@ export type Source =
   | { readonly kind: 'file'; readonly file: string; readonly line: number | undefined }
   | { readonly kind: 'environment'; readonly variable: string }
   | { readonly kind: 'argument' }
-  /** Set for all nodes while they run. */
+  /** A cluster-wide runtime override. */
   | { readonly kind: 'runtime'; readonly version: number }
-  /** Kept by the cluster; `name` says what and under which name. */
+  /** Stored by the cluster; `name` identifies the record. */
   | { readonly kind: 'stored'; readonly name: string }
 
-/** A rule between keys that does not hold; `path` is the key to change. */
+/** A violated cross-key constraint; `path` is the key to change. */
 export interface Conflict {
   readonly path: string
   readonly expected: string
@@ -22,11 +22,11 @@ export interface Conflict {
 export interface ConfigProblem {
   /** 'mqtt.max_qos'. */
   readonly path: string
-  /** As it was written, for the reader; undefined for a key that is missing, and for an unknown one: its value may be a password. */
+  /** The value for display. Undefined if the key is missing, or unknown and so possibly a password. */
   readonly value: string | undefined
   /** Completes 'expected …'; undefined when the key itself is unknown. */
   readonly expected: string | undefined
-  /** For an unknown key, the known one that was most likely meant. */
+  /** The suggested replacement for an unknown key. */
   readonly nearest: string | undefined
   readonly source: Source
 }
@@ -56,7 +56,7 @@ export function formatProblem({ path, value, expected, nearest, source }: Config
   return nearest === undefined ? `${place}: there is no such key` : `${place}: there is no such key, did you mean ${nearest}?`
 }
 
-/** A value in a place where a password may have been put by mistake: only its shape is shown. */
+/** Shows only the type of a value that might be a misplaced password. */
 export const showShape = (value: unknown): string =>
   typeof value === 'number' || typeof value === 'boolean' ? String(value) : Array.isArray(value) ? '[…]' : isText(value) ? '"…"' : '{…}'
 
@@ -71,7 +71,7 @@ function masked(key: string, value: unknown): unknown {
   return isTableMember || value.includes('PRIVATE KEY') ? MASK : isUrl(value) ? maskUrl(value) : value
 }
 
-/** A value as the reader would write it. */
+/** Formats a value for an error message, masked and truncated. */
 export function showValue(value: unknown): string {
   const shown =
     typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Date) ? '{…}' : JSON.stringify(value, masked)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads a list of tables as a TOML parser returns it: the rows, and everything that is wrong with them.
+// Validates a parsed TOML array of tables against its schema, collecting all errors.
 import { HIDDEN, type Tables } from './key.ts'
 import { type ConfigProblem, type Source, showShape, showValue } from './problem.ts'
 import { rowPath, snakeCase } from './schema.ts'
@@ -8,7 +8,7 @@ import { withHome } from './text/place.ts'
 import { spelling } from './text/plain.ts'
 
 export interface TablesReading {
-  /** By name in camelCase. A key that is optional and left out is absent. */
+  /** Keyed by camelCase name. Omitted optional keys are absent. */
   readonly rows: readonly Row[]
   readonly problems: readonly ConfigProblem[]
 }
@@ -18,7 +18,7 @@ export type Row = Readonly<Record<string, unknown>>
 export const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Date)
 
-/** Where the list begins; or a table in it, counted from 0; or a key of that table, by its name as it is written. */
+/** Locates the list, one of its tables (zero-based), or a key of that table as spelled in the file. */
 export type SourceOf = (table?: number, name?: string) => Source
 
 /** `home` is the home directory, for paths that begin with it. */
@@ -61,7 +61,7 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
   return { rows: Object.freeze(rows), problems }
 }
 
-/** The names of the keys in the tables of one list, which may be written in other spellings. */
+/** Resolves alternative spellings of the keys in one list's tables. */
 class TableNames {
   readonly #path: string
   readonly #names: readonly string[]
@@ -79,7 +79,7 @@ class TableNames {
     this.#problems = problems
   }
 
-  /** How each key of a table is written, by its name. Undefined when all are written exactly, as nearly always. */
+  /** Maps canonical names to their spelling in `table`. Undefined in the common case that all are canonical. */
   writtenIn(table: Readonly<Record<string, unknown>>, index: number): ReadonlyMap<string, string> | undefined {
     const keys = Object.keys(table)
     if (keys.every((key) => this.#exact.has(key))) return undefined

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node that runs makes of a configuration that is read again: which changes take effect at once, and which have to wait.
+// Plans a configuration reload: which changes apply now and which need a restart.
 import { type LoadedConfig, type LoadOutcome, settle } from './load.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { isLeftToData } from './shared-numbers.ts'
 
 export interface ReloadPlan {
-  /** What runs from now on: the old configuration with the changes that take effect at once. Refused when these do not go with what stays. */
+  /** The running configuration plus the reloadable changes. Refused if those conflict with the remaining keys. */
   readonly outcome: LoadOutcome
   /** Changed keys and lists that take effect at once, in the order of the schema. */
   readonly applied: readonly string[]
@@ -15,7 +15,6 @@ export interface ReloadPlan {
   readonly fixed: readonly string[]
 }
 
-/** A key or a list, as far as changes of it matter. */
 interface Place {
   readonly path: string
   readonly effect: 'applied' | 'deferred' | 'fixed'
@@ -41,7 +40,7 @@ export function planReload(running: LoadedConfig, next: LoadedConfig): ReloadPla
   return { outcome: settle(settings), applied: pathsOf('applied'), deferred: pathsOf('deferred'), fixed: pathsOf('fixed') }
 }
 
-/** Whether two values of a key, two lists or two tables say the same. */
+/** Deep equality of setting values. */
 export function isSame(one: unknown, other: unknown): boolean {
   if (one === other) return true
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which keys can be set for all nodes while they run: those that may be the same for all, and hold no secret, as their history is kept.
+// Decides which keys accept cluster-wide runtime overrides. Node-specific keys do not, nor do secrets, because overrides are kept in a
+// history.
 
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { nearest } from './text/nearest.ts'
 import { spelling } from './text/plain.ts'
 
-/** Values that were set at run time, by path, each as it would stand in the environment. */
+/** Runtime overrides by path, in the string form used by environment variables. */
 export interface RuntimeValues {
   /** Grows with each change; 0 when nothing was ever set. */
   readonly version: number
@@ -14,7 +15,7 @@ export interface RuntimeValues {
 
 export const NO_RUNTIME_VALUES: RuntimeValues = Object.freeze({ version: 0, values: Object.freeze({}) })
 
-/** Ports, addresses and files: the same for all nodes they would be wrong on most. */
+/** Ports, addresses and files, which differ between nodes. */
 const OF_ONE_NODE =
   /^(roles|data_path|node_ip|grpc_port|meta_addrs|join|http_host|http_port|listener|cluster\.\w+|tls\.(cert|key|ca|certificates)|mqtt\.(bind|\w+_port))$/
 
@@ -27,8 +28,8 @@ interface RuntimeKey {
 const keyOf = (path: string, needsRestart: boolean, isFixed: boolean, isSecret: boolean): [string, RuntimeKey] => {
   const obstacles: readonly (readonly [boolean, string])[] = [
     [isFixed, 'it is fixed once a node holds data'],
-    [OF_ONE_NODE.test(path), 'it belongs to one node: set it in the configuration of that'],
-    [isSecret, 'it holds secrets, and what is set at run time is kept in a history: set it in the configuration of each node'],
+    [OF_ONE_NODE.test(path), 'it belongs to one node: set it in the configuration of that node'],
+    [isSecret, 'it holds secrets, and runtime overrides are kept in a history: set it in the configuration of each node'],
   ]
   return [path, { obstacle: obstacles.find(([applies]) => applies)?.[1], needsRestart }]
 }
@@ -54,7 +55,7 @@ export const isRuntimeKey = (path: string): boolean => KEYS.get(path.replace(/\[
 /** Whether a change takes effect with the next start of each node. */
 export const needsRestart = (path: string): boolean => KEYS.get(path)?.needsRestart === true
 
-/** The key that is meant by a name, or why it can't be set at run time. */
+/** Resolves a name to its canonical path, or explains why it cannot be overridden. */
 export function findRuntimeKey(name: string): { readonly path: string } | { readonly problem: string } {
   const path = PATHS_BY_SPELLING.get(spelling(name))
   if (path === undefined) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every key of the configuration: the one place that names it, its type, default, range and meaning. config.toml is generated from it.
+// The configuration schema: the single definition of each key's name, type, default, range and description. `npm run config` generates
+// the reference from it.
 import { isValidFilter } from '../topic-filter.ts'
 import {
   boolean,
@@ -32,7 +33,7 @@ import { SECURITY } from './section/security-schema.ts'
 import { SHARED } from './section/shared-schema.ts'
 import { DIRECTORY, HOST } from './text/place.ts'
 
-/** What they are called in the documents of RobustMQ. */
+/** The storage type names of the Rust RobustMQ. */
 const STORAGE_NAMES = { EngineSegment: 'segment', EngineRocksDB: 'rocksdb', EngineMemory: 'memory' } as const
 
 export const SCHEMA = section('', {
@@ -41,30 +42,30 @@ export const SCHEMA = section('', {
     pattern: /^[a-z0-9][a-z0-9_-]{0,62}$/,
     expected: 'up to 63 lower-case letters, digits, "-" or "_", the first a letter or digit',
     fixed: true,
-    text: 'Name of the cluster: metrics show it, and nodes of another one are refused.',
+    text: 'Cluster name, shown in metrics. Nodes with a different name are refused.',
   }),
   nodeId: integer({
     default: 1,
     min: 1,
     max: 65535,
     fixed: true,
-    text: 'Identity of this node: unique in the cluster. Without it, an engine that has no meta role is assigned one.',
+    text: 'Node id, unique in the cluster. If unset, an engine without the meta role is assigned one.',
   }),
   roles: list({
     default: ['meta', 'broker', 'engine'],
     values: ['meta', 'broker', 'engine'],
-    text: 'What this node does: metadata, client connections, storage of messages. All three in one process. Nodes of a cluster may have any combination. A node with ["broker"] alone has no data, and joins by itself.',
+    text: 'Roles of this node: meta (metadata), broker (client connections), engine (message storage). A standalone node needs all three; cluster nodes may have any combination. A broker-only node stores no data and joins automatically.',
   }),
   dataPath: text({
     default: './data',
     ...DIRECTORY,
-    text: 'Directory of all data. One process at a time.',
+    text: 'Data directory. Only one process can use it at a time.',
   }),
   ...CLUSTER_NODE,
   httpHost: text({
     default: '127.0.0.1',
     ...HOST,
-    text: 'Address of the admin HTTP server: the admin API, /health/live, /health/ready, /metrics. The last three ask for no password.',
+    text: 'Bind address of the admin HTTP server. /health/live, /health/ready and /metrics need no authentication.',
   }),
   httpPort: integer({ default: 58080, min: 0, max: 65535, text: 'Port of the admin HTTP server; 0 turns it off.' }),
   admin: ADMIN,
@@ -74,9 +75,9 @@ export const SCHEMA = section('', {
       values: ['debug', 'info', 'warn', 'error'],
       aliases: { warning: 'warn' },
       reload: true,
-      text: 'The least important lines that are written.',
+      text: 'Minimum log level.',
     }),
-    format: choice({ default: 'text', values: ['text', 'json'], text: 'Text for people, JSON for machines.' }),
+    format: choice({ default: 'text', values: ['text', 'json'], text: 'Log line format.' }),
   }),
   prometheus: section('Metrics.', {
     enable: boolean({ default: true, text: 'Serve /metrics on the admin HTTP server.' }),
@@ -95,68 +96,68 @@ export const SCHEMA = section('', {
       values: ['segment', 'rocksdb', 'memory'],
       aliases: STORAGE_NAMES,
       explain: explainStorage,
-      text: 'Where the messages that must be stored are kept: on disk, in files of their own ("segment", written once) or in RocksDB; or in memory, which a restart loses.',
+      text: 'Default storage type: "segment" (append-only files), "rocksdb", or "memory" (lost on restart).',
     }),
     defaultModel: choice({
       default: 'shared',
       values: ['shared', 'independent'],
-      text: 'Whether topics share the logs that they are stored in ("shared", for any number of topics), or have one each ("independent", for topics with much traffic or limits of their own).',
+      text: '"shared" stores many topics in each log and suits any number of topics. "independent" gives each topic its own log, for high traffic or per-topic limits.',
     }),
     defaultReplicas: integer({
       default: 3,
       min: 1,
       max: 5,
       isOdd: true,
-      text: 'In a cluster: on how many nodes stored messages are kept for certain. A message is acknowledged when the majority of them has it on disk, so with 3 one of them may fail, with 5 two. The other nodes follow.',
+      text: 'Replication factor in a cluster. A message is acknowledged once a quorum of replicas has it on disk, so 3 tolerates one failure and 5 tolerates two. Other nodes follow without voting.',
     }),
     keepAll: boolean({
       default: false,
-      text: 'In a cluster of more engines than replicas: whether this node has all messages nevertheless, as one must that makes backups of the cluster.',
+      text: 'Keep a full replica of every log even when the cluster has more engines than replicas. Required on a node that backs up the cluster.',
     }),
     independentLogsMax: integer({
       default: 1024,
       min: 0,
       max: 4096,
       reload: true,
-      text: 'Logs that belong to one topic, of all storage types; further topics share theirs. Each takes 50 to 100 KiB of memory, and one of type "segment" an open file and some milliseconds of each start and stop.',
+      text: 'Maximum number of independent logs across all storage types; further topics use shared logs. Each takes 50 to 100 KiB of memory; a "segment" log also takes a file descriptor and a few milliseconds at startup and shutdown.',
     }),
     stripes: integer({
       default: 4,
       min: 1,
       max: 64,
       fixed: true,
-      text: 'Logs of each storage type over which topics are spread.',
+      text: 'Number of shared logs per storage type.',
     }),
     memoryBytes: size({
       default: '64MiB',
       min: '1MiB',
       max: '64GiB',
-      text: 'What the logs in memory keep, all together; older messages are dropped.',
+      text: 'Total size of the in-memory logs; the oldest messages are dropped beyond it.',
     }),
     tailBytes: size({
       default: '8MiB',
       min: '1MiB',
       max: '64GiB',
-      text: 'Recent records kept in memory for consumers that keep up; others read from the log.',
+      text: 'Size of the cache of recent records. Consumers that lag behind it read from the log.',
     }),
     segmentBytes: size({
       default: 'auto',
       min: '1MiB',
       max: '1GiB',
       auto: true,
-      text: 'Size of a file of the storage type "segment"; of a log that belongs to one topic, at most 64MiB. Retention removes whole files. "auto": 1/64 of the disk, from 4MiB to 256MiB.',
+      text: 'Segment file size, capped at 64MiB for independent logs. Retention deletes whole files. "auto": 1/64 of the disk, from 4MiB to 256MiB.',
     }),
     archiveCacheBytes: size({
       default: 'auto',
       min: '0B',
       max: '1024GiB',
       auto: true,
-      text: 'Room on the local disk for what has been read from archives; used only when something is read from one. 0 for none. "auto": 1/16 of the disk, at most 1GiB.',
+      text: 'Size of the local disk cache for archive reads, filled on demand; 0 turns it off. "auto": 1/16 of the disk, at most 1GiB.',
     }),
     fsync: choice({
       default: 'always',
       values: ['always'],
-      text: 'When stored messages are forced to disk. "always" is before they are acknowledged; this version has no weaker choice.',
+      text: 'Fsync policy. The only policy, "always", syncs stored messages before they are acknowledged.',
     }),
     walBytes: size({
       default: 'auto',
@@ -170,10 +171,10 @@ export const SCHEMA = section('', {
       min: '0B',
       max: '1GiB',
       reload: true,
-      text: 'Bytes of stored messages, logs and metadata that are verified in the background in a second, so that damage is found early; 0 for none.',
+      text: 'Bytes per second of messages, logs and metadata verified in the background to detect corruption early; 0 turns it off.',
     }),
     retention: section(
-      'How long stored messages are kept; whichever limit is reached first. A disk that runs short of room (limits.disk_free_min) is a limit too: then messages go first that every session, shared group and reader has read, then the oldest. Sessions that lose unread ones are told.',
+      'Retention of stored messages; the first limit reached applies. When disk space runs low (limits.disk_free_min), fully consumed messages are deleted first, then the oldest. Sessions that lose unread messages are notified.',
       {
         maxAge: duration({ default: '7d', min: '1s', max: '36500d', reload: true, text: 'Older messages are deleted.' }),
         maxBytes: size({
@@ -181,14 +182,14 @@ export const SCHEMA = section('', {
           min: '1MiB',
           max: '1024TiB',
           reload: true,
-          text: 'Bytes of messages kept of each storage type on disk, and of each log that belongs to one topic; the oldest are deleted. For "segment" it counts whole files, and one more may be kept.',
+          text: 'Maximum size per on-disk storage type and per independent log; the oldest messages are deleted. "segment" counts whole files and may keep one extra.',
         }),
         checkInterval: duration({
           default: '1m',
           min: '1s',
           max: '1d',
           reload: true,
-          text: 'How often messages are looked for that are to be deleted.',
+          text: 'Interval between retention checks.',
         }),
       },
     ),
@@ -198,23 +199,23 @@ export const SCHEMA = section('', {
     bind: text({
       default: '127.0.0.1',
       ...HOST,
-      text: 'Address of the listeners. One that others can reach needs security.allow_anonymous to be set.',
+      text: 'Bind address of the MQTT listeners. A non-loopback address requires users, an authentication source or an explicit security.allow_anonymous.',
     }),
     ...SIMPLE_LISTENERS,
     maxPacketSize: size({
       default: '16MiB',
       min: '1KiB',
       max: '256MiB',
-      text: 'Largest packet that is accepted; v5 clients are told. "256MiB" means 268435455 bytes, the most that MQTT allows. A CONNECT has at most 1 MiB.',
+      text: 'Maximum Packet Size, advertised to MQTT 5 clients. "256MiB" means the protocol maximum of 268435455 bytes. CONNECT is limited to 1 MiB.',
     }),
-    maxQos: integer({ default: 2, min: 0, max: 2, text: 'Highest QoS; v5 clients are told.' }),
+    maxQos: integer({ default: 2, min: 0, max: 2, text: 'Maximum QoS, advertised to MQTT 5 clients.' }),
     keepAliveMax: duration({
       default: '65535s',
       seconds: true,
       min: '1s',
       max: '65535s',
       reload: true,
-      text: 'Longest keep-alive; v5 clients that ask for more are given this one.',
+      text: 'Maximum Keep Alive. MQTT 5 clients that request more are assigned this value.',
     }),
     sessionExpiryMax: duration({
       default: 'never',
@@ -223,66 +224,66 @@ export const SCHEMA = section('', {
       never: true,
       seconds: true,
       reload: true,
-      text: 'Longest life of a session without its client; those that ask for more are given this one.',
+      text: 'Maximum Session Expiry Interval. Clients that request more are assigned this value.',
     }),
     serverReference: text({
       default: '',
       pattern: /^[^\s\p{C}]{0,1024}$/u,
-      expected: 'host:port, or several with commas between; "" for none',
+      expected: 'a comma-separated list of host:port; "" for none',
       reload: true,
-      text: 'Where v5 clients are told to go when a node of a cluster sends them away, such as the name of a load balancer: "mqtt.example:1883".',
+      text: 'Server Reference sent to MQTT 5 clients when a cluster node redirects them, typically a load balancer: "mqtt.example:1883".',
     }),
     receiveMaximum: integer({
       default: 65535,
       min: 1,
       max: 65535,
-      text: 'QoS 1 and 2 messages that a client may have unacknowledged on their way in. Some v5 clients, such as MQTT.js, send more than they are told, and lose the connection for it.',
+      text: 'Receive Maximum: unacknowledged QoS 1 and 2 publishes per client. Some MQTT 5 clients, such as MQTT.js, ignore the limit and are disconnected when they exceed it.',
     }),
     inflightMax: integer({
       default: 1024,
       min: 1,
       max: 65535,
       reload: true,
-      text: 'Unacknowledged messages on their way out to a client; it may ask for fewer.',
+      text: 'Maximum in-flight messages to one client. The client may request fewer.',
     }),
-    topicAliasMaximum: integer({ default: 32, min: 0, max: 65535, text: 'Topic aliases that a v5 client may use; 0 for none.' }),
-    topicLevelsMax: integer({ default: 256, min: 1, max: 1024, text: 'Levels of a topic or filter.' }),
-    clientIdBytesMax: integer({ default: 1024, min: 23, max: 65535, reload: true, text: 'Bytes of a client id.' }),
-    retainAvailable: boolean({ default: true, text: 'Whether messages may be retained; v5 clients are told.' }),
+    topicAliasMaximum: integer({ default: 32, min: 0, max: 65535, text: 'Topic Alias Maximum for MQTT 5 clients; 0 turns aliases off.' }),
+    topicLevelsMax: integer({ default: 256, min: 1, max: 1024, text: 'Maximum levels in a topic or filter.' }),
+    clientIdBytesMax: integer({ default: 1024, min: 23, max: 65535, reload: true, text: 'Maximum client id length in bytes.' }),
+    retainAvailable: boolean({ default: true, text: 'Enable retained messages. Advertised to MQTT 5 clients.' }),
     retainedMaxMessages: integer({
       default: 10_000_000,
       min: 0,
       max: 1_000_000_000,
       reload: true,
-      text: 'Retained messages that are kept. At the limit no further topics get one: v5 clients are refused, for others the message is delivered only.',
+      text: 'Maximum number of retained messages. At the limit, a retained publish to a new topic is rejected (MQTT 5) or delivered without being retained (MQTT 3).',
     }),
     retainedMaxBytes: size({
       default: '16GiB',
       min: '0B',
       max: '1024TiB',
       reload: true,
-      text: 'Bytes of retained messages that are kept, with the same consequence.',
+      text: 'Maximum total size of retained messages; enforced like retained_max_messages.',
     }),
     retainedMaxPayload: size({
       default: '256MiB',
       min: '1B',
       max: '256MiB',
       reload: true,
-      text: 'Largest payload that may be retained, with the same consequence.',
+      text: 'Maximum payload size of a retained message; enforced like retained_max_messages.',
     }),
     connectTimeout: duration({
       default: '15s',
       min: '100ms',
       max: '10m',
       reload: true,
-      text: 'Time from the connection to a complete CONNECT packet.',
+      text: 'Time allowed for a new connection to send a complete CONNECT packet.',
     }),
     writeQueueBytes: size({
       default: '8MiB',
       min: '64KiB',
       max: '1GiB',
       reload: true,
-      text: 'Output queued for one connection beyond which QoS 0 messages to it are dropped.',
+      text: 'Write queue limit per connection. QoS 0 messages beyond it are dropped.',
     }),
     writeQueueTotal: size({
       default: 'auto',
@@ -290,22 +291,22 @@ export const SCHEMA = section('', {
       max: '1024TiB',
       auto: true,
       reload: true,
-      text: 'Output queued for all connections together. The nearer it is, the shorter each queue may be: clients that read least lose QoS 0 messages first. "auto": an eighth of limits.memory_high.',
+      text: 'Limit on all write queues together. Per-connection limits shrink as it nears, so the slowest consumers lose QoS 0 messages first. "auto": 1/8 of limits.memory_high.',
     }),
-    subscriptionsMax: integer({ default: 100_000, min: 1, max: 1_000_000, reload: true, text: 'Subscriptions of one session.' }),
+    subscriptionsMax: integer({ default: 100_000, min: 1, max: 1_000_000, reload: true, text: 'Maximum subscriptions per session.' }),
     fanOutTurn: integer({
       default: 256,
       min: 1,
       max: 1_000_000,
       reload: true,
-      text: 'Subscribers that get messages in one turn of the event loop at most. Where a topic has more, other clients are served in between.',
+      text: 'Maximum subscribers served per event-loop turn. A larger fan-out yields to other clients in between.',
     }),
-    connectionsMax: integer({ default: 100_000, min: 1, max: 10_000_000, text: 'Connections of this node.' }),
+    connectionsMax: integer({ default: 100_000, min: 1, max: 10_000_000, text: 'Maximum MQTT connections on this node.' }),
     ...SHARED,
     exclusiveAvailable: boolean({
       default: true,
       reload: true,
-      text: 'Whether $exclusive/FILTER may be subscribed to: a filter that only one session at a time can have in this way.',
+      text: 'Enable exclusive subscriptions ($exclusive/FILTER), which only one session can hold at a time.',
     }),
     delayedMax: duration({
       default: '30d',
@@ -313,14 +314,14 @@ export const SCHEMA = section('', {
       min: '0s',
       max: '4294967s',
       reload: true,
-      text: 'Longest delay of a message to $delayed/SECONDS/TOPIC, which is published to TOPIC when the seconds have passed.',
+      text: 'Maximum delay of a message published to $delayed/SECONDS/TOPIC.',
     }),
     delayedMessagesMax: integer({
       default: 100_000,
       min: 0,
       max: 10_000_000,
       reload: true,
-      text: 'Messages that may wait for their time; more are refused. Each costs about 200 bytes of memory, and its size on disk.',
+      text: 'Maximum pending delayed messages; more are rejected. Each takes about 200 bytes of memory plus its size on disk.',
     }),
     ...MQTT_OPERATION,
     rewrite: REWRITE,
@@ -329,10 +330,10 @@ export const SCHEMA = section('', {
   limits: LIMITS,
   tls: TLS,
   listener: LISTENERS,
-  mqttOfflineMessage: section('Messages for sessions whose client is away.', {
+  mqttOfflineMessage: section('Messages for offline persistent sessions.', {
     enable: boolean({
       default: true,
-      text: 'Store QoS 1 and 2 messages durably. Without it, messages that nobody online has subscribed to are dropped.',
+      text: 'Store QoS 1 and 2 messages durably. If false, messages without an online subscriber are dropped.',
     }),
     storeQos0: boolean({ default: false, text: 'Store QoS 0 messages too.' }),
     maxAge: duration({
@@ -341,24 +342,24 @@ export const SCHEMA = section('', {
       max: '36500d',
       never: true,
       reload: true,
-      text: 'A client that comes back does not get what was published longer ago than this while it was away; "never" for no limit.',
+      text: 'Maximum age of the offline messages delivered on reconnect; "never" for no limit.',
     }),
     maxMessages: integer({
       default: 0,
       min: 0,
       max: 1_000_000,
       reload: true,
-      text: 'A client that comes back gets the newest messages, at most so many, of those published while it was away; 0 for no limit.',
+      text: 'Maximum number of offline messages delivered on reconnect, keeping the newest; 0 for no limit.',
     }),
   }),
   topic: tables(
-    'Storage of some topics. The first table in the file whose filter matches a topic decides alone; what it leaves out is as for all topics.',
+    'Per-topic settings. Only the first table whose filter matches applies; omitted keys use the global settings.',
     {
       filter: text({
         example: 'sensors/+/raw',
         pattern: { test: isValidFilter },
         expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
-        text: 'Topics that the table is for.',
+        text: 'Topics that these settings apply to.',
       }),
       storage: optional(
         choice({
@@ -366,14 +367,14 @@ export const SCHEMA = section('', {
           values: ['rocksdb', 'segment', 'memory'],
           aliases: STORAGE_NAMES,
           explain: explainStorage,
-          text: 'Where its stored messages are kept, as engine.default_storage.',
+          text: 'Overrides engine.default_storage.',
         }),
       ),
       model: optional(
         choice({
           example: 'independent',
           values: ['shared', 'independent'],
-          text: 'Whether each of the topics has a log of its own, as engine.default_model.',
+          text: 'Overrides engine.default_model.',
         }),
       ),
       replicas: optional(
@@ -382,13 +383,13 @@ export const SCHEMA = section('', {
           min: 1,
           max: 5,
           isOdd: true,
-          text: 'On how many nodes of a cluster its stored messages are kept for certain, as engine.default_replicas.',
+          text: 'Overrides engine.default_replicas.',
         }),
       ),
       offline: optional(
         boolean({
           example: false,
-          text: 'Whether QoS 1 and 2 messages are stored for those who are away, as mqtt_offline_message.enable.',
+          text: 'Overrides mqtt_offline_message.enable.',
         }),
       ),
       storeQos0: optional(boolean({ example: false, text: 'Whether QoS 0 messages are stored too, for subscriptions with QoS 1 and 2.' })),
@@ -398,7 +399,7 @@ export const SCHEMA = section('', {
           min: '1s',
           max: '36500d',
           seconds: true,
-          text: 'Lifetime of its messages that name none, and bound of those that do.',
+          text: 'Default and maximum Message Expiry Interval.',
         }),
       ),
       maxAge: optional(
@@ -406,7 +407,7 @@ export const SCHEMA = section('', {
           example: '1h',
           min: '1s',
           max: '36500d',
-          text: 'Age at which its messages are not given to clients that come back, besides mqtt_offline_message.max_age. Stored ones are deleted; of "segment" their bytes return with their file.',
+          text: 'Maximum message age, in addition to mqtt_offline_message.max_age. Older messages are deleted and not delivered on reconnect. "segment" frees the space when the whole file is deleted.',
         }),
       ),
       maxBytes: optional(
@@ -414,7 +415,7 @@ export const SCHEMA = section('', {
           example: '16MiB',
           min: '1KiB',
           max: '1024TiB',
-          text: 'Bytes of stored messages kept of each topic, besides engine.retention; the oldest are deleted. Of "segment" the bytes return with their file.',
+          text: 'Maximum stored size per topic, in addition to engine.retention; the oldest messages are deleted. "segment" frees the space when the whole file is deleted.',
         }),
       ),
       maxMessages: optional(
@@ -422,7 +423,7 @@ export const SCHEMA = section('', {
           example: 100,
           min: 1,
           max: 1_000_000,
-          text: 'The newest messages of each topic that clients that come back get, besides mqtt_offline_message.max_messages.',
+          text: 'Maximum offline messages per topic delivered on reconnect, keeping the newest; in addition to mqtt_offline_message.max_messages.',
         }),
       ),
       ...TOPIC_ARCHIVE,
@@ -440,7 +441,7 @@ export const SCHEMA = section('', {
 /** The whole configuration. Durations in milliseconds ("never" is Infinity), sizes in bytes. */
 export type Config = ValueOf<typeof SCHEMA>
 
-/** A key with its places: in a file, and in the Config value. */
+/** A key with its path in the file and in `Config`. */
 export interface KeyPlace {
   /** 'mqtt.max_qos'. */
   readonly path: string
@@ -449,7 +450,7 @@ export interface KeyPlace {
   readonly key: Key<unknown>
 }
 
-/** The same for a list of tables. */
+/** A list of tables with its path in the file and in `Config`. */
 export interface TablesPlace {
   readonly path: string
   readonly names: readonly string[]
@@ -458,13 +459,13 @@ export interface TablesPlace {
 
 export const snakeCase = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 
-/** The place of a table in a list, counted from 0: 'topic[0]'. */
+/** The path of a table in a list: 'topic[0]'. */
 export const rowPath = (path: string, index: number): string => `${path}[${index}]`
 
-/** All keys of a section and of the sections in it, in the order of the schema. Those of tables are not among them. */
+/** All keys under a section in schema order, excluding table columns. */
 export const keysOf = (parent: Section): readonly KeyPlace[] => placesOf(parent, []).filter((place) => 'key' in place)
 
-/** All lists of tables, likewise. */
+/** All lists of tables under a section in schema order. */
 export const tablesOf = (parent: Section): readonly TablesPlace[] => placesOf(parent, []).filter((place) => 'tables' in place)
 
 function placesOf(parent: Section, above: readonly string[]): readonly (KeyPlace | TablesPlace)[] {
@@ -476,7 +477,7 @@ function placesOf(parent: Section, above: readonly string[]): readonly (KeyPlace
   })
 }
 
-/** A Config out of the value of each key and list. Its shape is that of the schema, name by name: that is what Config says. */
+/** Builds a frozen `Config` by walking the schema, which guarantees the shape that the cast asserts. */
 export function buildConfig(valueAt: (path: string) => unknown): Config {
   const build = (parent: Section, above: string): Readonly<Record<string, unknown>> =>
     Object.freeze(

@@ -20,11 +20,11 @@ export function secret(options: ColumnOptions<string> & SecretRange): Column<str
 export function secret(options: (KeyOptions<string> | ColumnOptions<string>) & SecretRange): Key<string> | Column<string> {
   const { pattern, expected, isPublicUrl = false, isDeferred = false } = options
   const explain = (value: unknown): string | undefined => {
-    if (typeof value === 'number' || typeof value === 'boolean') return `a text in quotes: ${expected}`
+    if (typeof value === 'number' || typeof value === 'boolean') return `a quoted string: ${expected}`
     if (typeof value !== 'string') return expected
-    // A printed configuration that is used as it is must not let everybody in.
+    // If a printed configuration is reused, its mask must not become the password.
     if (isPublicUrl ? value.includes(MASK) : value.trim() === MASK)
-      return `the secret itself: ${HIDDEN} only stands in its place where a configuration is printed`
+      return `the secret itself: ${HIDDEN} is only the mask in a printed configuration`
     if (hasMistypedReference(value)) return REFERENCE_EXPECTED
     return hasReference(value) || pattern.test(value) ? undefined : expected
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users and rules that do not come from a file: read and refused as if they did.
+// Validates users and ACL rules from the admin API with the same rules as the configuration file.
 
 import { checkSecurity } from './check/security-check.ts'
 import type { ConfigProblem, Source } from './problem.ts'
@@ -14,7 +14,7 @@ export type SecurityReading<Row> =
   | { readonly kind: 'refused'; readonly problems: readonly KeyProblem[] }
 
 export interface KeyProblem {
-  /** As in the row: 'clientIds'. */
+  /** The camelCase property name, such as 'clientIds'. */
   readonly key: string
   /** 'expected …' */
   readonly text: string
@@ -46,7 +46,7 @@ function read<Row>(
   return found.length === 0 ? { kind: 'read', row: rows[0] as Row } : { kind: 'refused', problems: found.map(keyProblem) }
 }
 
-/** There is only one table, and it has no place in a file. */
+/** Strips the list prefix, which is meaningless for a single table. */
 const keyProblem = ({ path, expected }: ConfigProblem): KeyProblem => ({
   key: path.replace(/^security\.\w+\[0\]\.?/, '').replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase()),
   text: expected === undefined ? 'there is no such key' : `expected ${expected}`,

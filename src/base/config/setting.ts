@@ -6,11 +6,11 @@ import { lineInTable, type TableLines } from './text/toml-lines.ts'
 export interface Setting {
   readonly value: unknown
   readonly source: Source
-  /** Of a list that a file has under [[headers]]: where its tables stand. */
+  /** Line numbers of the tables, for a list written with [[headers]]. */
   readonly lines?: TableLines | undefined
   /** The value before its secret references were resolved. It is shown in place of `value`. */
   readonly written?: string
-  /** The same for the keys in the tables of a list, by `cellKey`. */
+  /** Like `written`, for the cells of a list, by `cellKey`. */
   readonly writtenCells?: Readonly<Record<string, string>>
 }
 

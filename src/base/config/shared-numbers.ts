@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys that count what all nodes of a cluster share. With other numbers a node would look for sessions and messages in other groups than the rest, so they must agree. Whoever
-// does not set them gets those of its data, or of the cluster that it joins.
+// The group and stripe counts on which all nodes must agree, since they decide where sessions and messages are stored. A node that
+// leaves them unset adopts the counts of its data or of the cluster it joins.
 import { hasLogs } from '../broker-node.ts'
 import { type LoadedConfig, settle } from './load.ts'
 import { type Config, keysOf, SCHEMA } from './schema.ts'
@@ -18,7 +18,7 @@ const PATHS: readonly string[] = keysOf(SCHEMA)
   .map(({ path }) => path)
   .filter((path) => Object.values<string>(SHARED_NUMBERS).includes(path))
 
-/** Those that matter to the roles of a node. */
+/** The counts that apply to the node's roles. */
 export function sharedNumbersOf({ roles, meta, engine }: Config): SharedNumbers {
   const numbers = new Map<string, number>([
     [SHARED_NUMBERS.offsetGroups, meta.offsetGroups],
@@ -27,7 +27,7 @@ export function sharedNumbersOf({ roles, meta, engine }: Config): SharedNumbers 
   return hasLogs(roles) ? numbers.set(SHARED_NUMBERS.stripes, engine.stripes) : numbers
 }
 
-/** The first key that both have with another value. */
+/** The first key whose values differ. */
 export function disagreement(own: SharedNumbers, others: SharedNumbers): { path: string; own: number; others: number } | undefined {
   for (const [path, value] of own) {
     const other = others.get(path)
@@ -36,7 +36,7 @@ export function disagreement(own: SharedNumbers, others: SharedNumbers): { path:
   return undefined
 }
 
-/** The configuration with these numbers, as far as nobody has set others. `name` says where they are from. */
+/** Applies `numbers` to the keys left at their defaults. `name` describes their source. */
 export function withSharedNumbers(loaded: LoadedConfig, numbers: ReadonlyMap<string, unknown>, name: string): LoadedConfig {
   const settings = new Map(loaded.settings)
   for (const path of PATHS) {
@@ -48,5 +48,5 @@ export function withSharedNumbers(loaded: LoadedConfig, numbers: ReadonlyMap<str
   return outcome.kind === 'loaded' ? outcome : loaded
 }
 
-/** Whether a key that was read again leaves the number to the data. */
+/** Whether `path` is an unset count, whose value therefore comes from stored data. */
 export const isLeftToData = (path: string, source: string | undefined): boolean => source === 'default' && PATHS.includes(path)

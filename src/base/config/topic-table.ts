@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A [[topic]] table that does not come from a file: read and refused as if it did.
+// Validates topic settings from the admin API with the same rules as a [[topic]] table.
 import { conflictsInTopic } from './check/archive-check.ts'
 import { type ConfigProblem, type Source, showValue } from './problem.ts'
 import { readTables } from './read-tables.ts'
@@ -13,7 +13,7 @@ export type TopicReading =
   | { readonly kind: 'read'; readonly row: TopicRow }
   | { readonly kind: 'refused'; readonly problems: readonly ConfigProblem[] }
 
-/** `name`: of the settings, for the reader of a problem. */
+/** `name` identifies the settings in error messages. */
 export function readTopicTable(name: string, table: Readonly<Record<string, unknown>>): TopicReading {
   const source: Source = { kind: 'stored', name: `topic settings '${name}'` }
   const { rows, problems } = readTables('topic', SCHEMA.entries.topic, [table], () => source)
@@ -26,5 +26,5 @@ export function readTopicTable(name: string, table: Readonly<Record<string, unkn
   return conflicts.length > 0 ? { kind: 'refused', problems: conflicts } : { kind: 'read', row }
 }
 
-/** There is only one table: its place in a list says nothing. */
+/** Strips the list prefix, which is meaningless for a single table. */
 const keyOf = (path: string): string => path.replace(/^topic\[0\]\./, '')

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The configuration of a worker: that of its node, as a node of the cluster that only serves clients.
+// Derives a worker's configuration from its node's. A worker runs as a broker-only cluster member.
 import { joinAddress } from '../address.ts'
 import { onlyServesClients } from '../broker-node.ts'
 import type { NodeAddress } from './key.ts'
 import type { LoadedConfig } from './load.ts'
 import { buildConfig, type Config } from './schema.ts'
 
-/** Workers of a node on its own reach it here. */
 const LOOPBACK = '127.0.0.1'
 
-/** A node on its own becomes the only member of a cluster, which its workers can join with this secret. Any other one stays as it is. */
+/** Turns a standalone node into a one-member cluster that its workers join with `secret`. Cluster members are unchanged. */
 export function asMember(node: LoadedConfig, secret: string): LoadedConfig {
   const { nodeId, grpcPort, metaAddrs } = node.config
   if (metaAddrs.length > 0) return node
@@ -21,7 +20,7 @@ export function asMember(node: LoadedConfig, secret: string): LoadedConfig {
   ])
 }
 
-/** `worker`: its number, from 1 on. The node is a member of a cluster. */
+/** `worker` is one-based. `node` must be a cluster member; see `asMember`. */
 export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =>
   changed(node, [
     ['roles', ['broker']],
@@ -34,14 +33,14 @@ export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =
     ['listener', node.config.listener.map((row) => shareOf(row, node.config.broker.workers))],
   ])
 
-/** Whom a worker asks: its node first, unless that has no data itself. */
+/** A worker's seed nodes: its parent first, unless the parent is broker-only. */
 function membersFor({ nodeId, nodeIp, grpcPort, metaAddrs, roles }: Config): readonly NodeAddress[] {
   if (onlyServesClients(roles)) return metaAddrs
   const own = metaAddrs.find(({ node }) => node === nodeId) ?? { node: nodeId, address: joinAddress(nodeIp, grpcPort) }
   return [own, ...metaAddrs.filter(({ node }) => node !== nodeId)]
 }
 
-/** Connections are dealt out evenly, and so are the rates that all connections of a listener share. */
+/** Connections are spread evenly over workers, so listener-wide rate limits are divided evenly too. */
 const shareOf = (row: Config['listener'][number], workers: number): Config['listener'][number] => ({
   ...row,
   ...(row.maxMessageRate !== undefined && { maxMessageRate: Math.ceil(row.maxMessageRate / workers) }),

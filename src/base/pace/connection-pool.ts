@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The connections to a database. A call has one for itself; when the call fails or is given up, the connection ends, and an open transaction with it.
+// A database connection pool. Each call has exclusive use of a connection. A failed or aborted call closes it, which rolls back any
+// open transaction.
 import type { DatabaseConnection } from '../port/backends.ts'
 import type { Clock } from '../port/clock.ts'
 import { Slots } from './slots.ts'
 import { untilAborted } from './until-aborted.ts'
 
 const CONNECTIONS_MAX = 4
-/** One that was not used for so long is not used again: a firewall may have forgotten it, and the call would wait for its deadline. */
+/** Older idle connections are discarded: a firewall may have dropped them silently. */
 const IDLE_MS_MAX = 60_000
 
 interface Idle<C> {
@@ -39,13 +40,13 @@ export class ConnectionPool<C extends DatabaseConnection> {
       return [connection, await work(connection)]
     }
     try {
-      // The slot does not depend on a client library that notices the end of its socket.
+      // Release the slot on abort even if the driver never notices its closed socket.
       const [connection, result] = await untilAborted(signal, run())
       this.#idle.push({ connection, life, sinceMs: this.#clock.monotonic() })
       return result
     } catch (error) {
       life.abort()
-      // The others lead to the same server, which may be gone, or a replica by now.
+      // The idle connections go to the same server, which may be down or demoted to a replica.
       this.closeIdle()
       throw error
     }

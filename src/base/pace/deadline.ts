@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Waiting for work that can't be called off, for a limited time.
+// Timeouts for work that cannot be cancelled.
 import type { Clock } from '../port/clock.ts'
 
-/** Settles as `work` does, or rejects with `failure()` after `waitMs`. What becomes of the work after that is ignored. */
+/** Settles like `work`, or rejects with `failure()` after `waitMs`. A late result is ignored. */
 export function within<T>(clock: Clock, waitMs: number, work: Promise<T>, failure: () => Error): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(waitMs, () => reject(failure()))

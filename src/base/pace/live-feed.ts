@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Values as they come, for one reader that may be slower: it gets them in order, and learns how many it has missed.
+// A bounded queue with one async reader. On overflow it drops values and reports how many were lost.
 
 export interface LiveFeedOptions<T, S> {
-  /** Values that may wait. */
+  /** Queue capacity. */
   readonly sizeMax: number
-  /** What the reader gets of a value; called when it is read. */
+  /** Maps a value when it is read. */
   readonly show: (value: T) => S
-  /** What it gets in place of so many values that came when too many were waiting. */
+  /** Creates the marker that replaces `count` dropped values. */
   readonly showLost: (count: number) => S
-  /** The reader has left, or has got the last value. */
+  /** Called once, when the reader stops or reaches the end. */
   readonly closed: () => void
 }
 
@@ -17,7 +17,6 @@ export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
   readonly #waiting: ({ readonly value: T } | { readonly lost: number })[] = []
   #lost = 0
   #wake: (() => void) | undefined
-  /** No more values come. */
   #isOver = false
   #isClosed = false
 
@@ -27,7 +26,7 @@ export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
 
   push(value: T): void {
     if (this.#isOver) return
-    // Once values are lost, half of the room must be free again: the reader would else see as many gaps as values.
+    // After an overflow, wait until the queue is half empty. Otherwise gaps and values would alternate.
     const room = this.#lost === 0 ? this.#options.sizeMax : this.#options.sizeMax >> 1
     if (this.#waiting.length >= room) {
       this.#lost++
@@ -38,7 +37,7 @@ export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
     this.#wake?.()
   }
 
-  /** What waits is still read, nothing more comes. */
+  /** Stops accepting values. Queued ones can still be read. */
   end(): void {
     this.#isOver = true
     this.#wake?.()

@@ -1,26 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets a message that comes alone take its way in one go. The steps of that way each wait for the end of a job or of a turn, so that other messages can join them. While the loop
-// sleeps between one small chunk and the next, that waiting costs more than it saves (D-159). The steps and their order stay the same.
+// A low-latency path for an idle broker. Each stage of the publish path normally waits for the end of the job or event-loop turn to
+// batch messages. When the loop idles between small chunks, there is nothing to batch, so the same stages run immediately and in the
+// same order (D-159).
 
-/** A larger chunk is a part of a stream, or costs more than the waiting. */
+/** A larger chunk is part of a stream, or takes longer to process than the wait saved. */
 const BYTES_MAX = 2048
 
 export class LoneInput {
   readonly #sleptMs: () => number
   #sleptBeforeMs = -1
-  /** The last chunk was small, and the first after a sleep. Else messages come in bursts, and the next chunk is likely to begin one. */
+  /** The previous chunk was small and the first after an idle period. Otherwise traffic is bursty and worth batching. */
   #wasFirst = true
   #isOpen = false
-  /** The first `#count` of them wait. */
+  /** The first `#count` entries are pending. */
   readonly #steps: ((() => void) | undefined)[] = []
   #count = 0
 
-  /** `sleptMs`: how long the loop has had nothing to do, in all. */
+  /** `idleMs` returns the event loop's cumulative idle time. */
   constructor(sleptMs: () => number) {
     this.#sleptMs = sleptMs
   }
 
-  /** A chunk is about to be handled. True when it counts as lone: then `end` must follow. */
+  /** Call before handling a chunk. If it returns true, the fast path is active and `end` must follow. */
   begin(bytes: number): boolean {
     if (this.#isOpen) return false
     const sleptMs = bytes > BYTES_MAX ? this.#sleptBeforeMs : this.#sleptMs()
@@ -31,13 +32,13 @@ export class LoneInput {
     return this.#isOpen
   }
 
-  /** Has `end` run the step. False when no lone chunk is being handled: then the caller waits as usual. */
+  /** Queues `step` for `end`. Returns false outside the fast path; the caller then schedules it as usual. */
   takes(step: () => void): boolean {
     if (this.#isOpen) this.#steps[this.#count++] = step
     return this.#isOpen
   }
 
-  /** Runs the steps in their order, also those that are added meanwhile. */
+  /** Runs the queued steps in order, including any that they add. */
   end(): void {
     const steps = this.#steps
     for (let at = 0; at < this.#count; at++) {

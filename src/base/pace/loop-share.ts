@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// A part of every turn of the loop for one kind of work. Thousands of clients may ask for it at one moment: some are served at once, the others in the turns that follow, in the order in which they came.
+// A time budget per event-loop turn for one kind of work. Callers that exceed it continue in later turns, in FIFO order.
 import type { Clock } from '../port/clock.ts'
 
-/** The part of a turn. Several kinds of work have one, and what they set going comes on top. */
+/** Small, because several kinds of work each have a budget and trigger further work. */
 const SHARE_MS = 3
-/** They go on at once, before the time is looked at again: what they do comes in microtasks, also when all of them have waited for the same promise. */
+/** Callers admitted without yielding. Their work runs in microtasks, so the clock does not reflect it yet. */
 const TOGETHER = 8
-/** Of `each`: items between two looks at the time. */
+/** Items that `each` processes between budget checks. */
 const STEP_ITEMS = 256
 
 export class LoopShare {
   readonly #clock: Clock
   readonly #shareMs: number
   #waiting: (() => void)[] = []
-  /** Of `#waiting`: those before it have been served. */
+  /** Index of the first waiter not yet admitted. */
   #next = 0
-  /** When the share of this turn is used up; undefined while nothing has been asked for in it. */
+  /** When this turn's budget ends; undefined until first use in the turn. */
   #untilMs: number | undefined
-  /** Went on at once since the microtasks of others were last waited for. */
+  /** Callers admitted since the last yield. */
   #together = 0
   #isServing = false
 
@@ -26,12 +26,12 @@ export class LoopShare {
     this.#shareMs = shareMs
   }
 
-  /** How many wait. */
+  /** Number of waiters. */
   get size(): number {
     return this.#waiting.length - this.#next
   }
 
-  /** Undefined when the caller may go on at once. Otherwise it waits for the promise. */
+  /** Returns undefined if the caller may proceed now, otherwise a promise to await. */
   enter(): Promise<void> | undefined {
     if (this.#untilMs === undefined) {
       this.#untilMs = this.#clock.monotonic() + this.#shareMs
@@ -54,7 +54,7 @@ export class LoopShare {
     else void turn.then(work)
   }
 
-  /** Calls `work` for each item, in order: for the first ones before it returns, for the others when their turn comes. What `work` reads may change between two items. */
+  /** Calls `work` for each item in order, starting synchronously. May yield between items, so state can change. */
   async each<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
     let count = 0
     for (const item of items) {
@@ -75,7 +75,7 @@ export class LoopShare {
     this.#clock.endOfTurn(this.#endOfTurn)
   }
 
-  /** Lets in one after the other while there is time, and one in any case: a share may be 0. Who was let in goes on before the time is looked at. */
+  /** Admits waiters while budget remains, and always at least one. Yields after each, so that its work is charged. */
   async #serve(): Promise<void> {
     if (this.#isServing) return
     this.#isServing = true
@@ -96,5 +96,5 @@ export class LoopShare {
   }
 }
 
-/** Places of those who were served that are kept at most. */
+/** Admitted entries that may accumulate before the queue is compacted. */
 const CLOSE_UP_COUNT = 1024

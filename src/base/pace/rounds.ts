@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Does a piece of work again and again, with a pause between the end of one round and the beginning of the next.
+// Runs an asynchronous task repeatedly, with a fixed delay between runs.
 import type { Clock, Timer } from '../port/clock.ts'
 
 export class Rounds {
@@ -18,7 +18,7 @@ export class Rounds {
     return this.#timer !== undefined
   }
 
-  /** The first round comes after a pause. */
+  /** The first run follows one delay. */
   start(): void {
     this.#timer = this.#clock.after(this.#pauseMs, () => {
       void this.#round().then(() => {
@@ -27,7 +27,7 @@ export class Rounds {
     })
   }
 
-  /** A round that is under way goes on. */
+  /** Does not interrupt a run in progress. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined

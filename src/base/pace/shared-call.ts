@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// One call for many who need the same fresh answer, such as how far the leader of a group has committed. However many ask, one call is under way and one waits.
+// Coalesces requests for a fresh result, such as a leader's commit index. At most one call is in flight and one is queued.
 
 export class SharedCall<T> {
   readonly #call: () => Promise<T>
-  /** Resolves when the call before the next one has ended, well or not. */
+  /** Resolves when the latest scheduled call has settled. */
   #ended: Promise<unknown> = Promise.resolve()
-  /** Has not begun. */
+  /** The queued call, which has not started. */
   #next: Promise<T> | undefined
 
   constructor(call: () => Promise<T>) {
     this.#call = call
   }
 
-  /** The outcome of a call that begins after this has returned. */
+  /** Resolves with the result of a call that starts after this method returns. */
   join(): Promise<T> {
     if (this.#next === undefined) {
       this.#next = this.#callAfter(this.#ended)
@@ -23,7 +23,7 @@ export class SharedCall<T> {
 
   async #callAfter(ended: Promise<unknown>): Promise<T> {
     await ended
-    // Those whom the last call has set going may ask again at once.
+    // Let callers resumed by the previous result join this call.
     await undefined
     this.#next = undefined
     return await this.#call()

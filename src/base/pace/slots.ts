@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// A limit on how much work runs at a time, by count and optionally by bytes. The rest waits in the order of its arrival.
+// A FIFO semaphore that limits concurrent work by count and optionally by bytes.
 
 export interface SlotClaim {
   /** What the work counts towards `bytesMax`. */
   readonly bytes?: number
-  /** Work that has not begun rejects with its reason. Work that has begun keeps its slot until it ends, whatever the signal says. */
+  /** Aborts the wait. Work that has started keeps its slot until it ends. */
   readonly signal?: AbortSignal
 }
 
-/** Linked both ways: a hundred thousand may wait, and any of them may give up. */
+/** A doubly linked list node, so that any of 100,000 waiters can abort in constant time. */
 interface Waiter {
   readonly bytes: number
   readonly admit: () => void
@@ -38,7 +38,7 @@ export class Slots {
     return this.#waitingCount
   }
 
-  /** `work` must not wait for other work of these slots. */
+  /** `work` must not wait for other work on the same semaphore, or it may deadlock. */
   async run<T>(work: () => Promise<T>, { bytes = 0, signal }: SlotClaim = {}): Promise<T> {
     signal?.throwIfAborted()
     if (this.#first !== undefined || !this.#take(bytes)) await this.#wait(bytes, signal)
@@ -52,7 +52,7 @@ export class Slots {
     }
   }
 
-  /** Work that has not begun rejects with the error. */
+  /** Rejects all waiters. Running work is unaffected. */
   refuseWaiting(error: Error): void {
     while (this.#first !== undefined) this.#remove(this.#first).refuse(error)
   }
@@ -72,7 +72,7 @@ export class Slots {
     return new Promise((admit, refuse) => {
       const giveUp = (): void => {
         this.#remove(waiter).refuse(signal?.reason)
-        // Smaller work may have waited behind it.
+        // Smaller work queued behind this waiter may fit now.
         this.#admitWaiting()
       }
       const waiter: Waiter = { bytes, admit, refuse, signal, giveUp, previous: this.#last, next: undefined }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Long work in short turns: whatever else the loop has to do comes in between.
+// Iteration helpers that yield to the event loop.
 import type { Clock } from '../port/clock.ts'
 import { sleep } from './sleep.ts'
 
-/** One item may take longer by itself, and what the items set going comes on top. */
+/** A soft limit: a single item may take longer. */
 const TURN_MS_MAX = 5
-/** Items between two looks at the clock. */
+/** Items between clock checks. */
 const ITEMS = 8
 
-/** Calls `work` for each item, in order. What `work` reads may change between two items. */
+/** Calls `work` for each item in order. May yield between items, so state can change. */
 export async function inTurns<T>(clock: Clock, items: Iterable<T>, work: (item: T) => void): Promise<void> {
   let endsMs = clock.monotonic() + TURN_MS_MAX
   let left = ITEMS
@@ -29,12 +29,15 @@ export async function mapInTurns<T, Result>(clock: Clock, items: Iterable<T>, ma
   return results
 }
 
-/** Steps of `spread`, and how long it takes at most. */
+/** Step interval and total duration limit of `spread`. */
 const STEP_MS = 10
 const SPREAD_MS_MAX = 5_000
 const ITEMS_OF_STEP = 10
 
-/** Calls `work` for each item, in order: for a thousand a second, or so many more that all are done in five seconds. For what others have to bear, such as clients that go to them. */
+/**
+ * Calls `work` for 1,000 items per second, or faster if needed to finish in five seconds. Avoids a thundering herd, as when clients
+ * are redirected to other nodes.
+ */
 export async function spread<T>(clock: Clock, items: readonly T[], work: (item: T) => void): Promise<void> {
   const atOnce = Math.max(ITEMS_OF_STEP, Math.ceil((items.length * STEP_MS) / SPREAD_MS_MAX))
   for (let from = 0; from < items.length; from += atOnce) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Waiting that ends with a signal, even when the work does not.
+// Abortable waiting for work that cannot be cancelled.
 
 /** Settles as `work` does, or rejects with the reason of the signal. */
 export function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {

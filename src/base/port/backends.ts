@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The places in which archives are: directories, web servers, databases. A call whose signal is aborted ends as soon as the system lets it.
+// I/O for archive backends: directories, HTTP servers and databases. Aborted calls end as soon as the system allows.
 
 export interface DirectoryEntry {
   readonly name: string
@@ -13,27 +13,27 @@ export interface FileFacts {
 }
 
 /**
- * A directory that is not the node's, and may be on another machine. Paths are relative to it; '' is the directory itself. Rejects as `Disk` does, with the
- * system's code as `detail.errno`. However long it hangs, it never takes the threads that the node's own disk needs.
+ * A directory outside data_path, possibly a network mount. Paths are relative; '' is the root. Rejects like `Disk`, with
+ * `detail.errno`. A hung mount never exhausts the threads that the node's own disk needs.
  */
 export interface OutsideDirectory {
   /** Creates a file, whose bytes are durable when it resolves. */
   write(path: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void>
   /** A buffer is shorter than its range only at the end of the file. */
   read(path: string, ranges: readonly { readonly offset: number; readonly length: number }[], signal: AbortSignal): Promise<Buffer[]>
-  /** Undefined when there is nothing. */
+  /** Undefined if the path does not exist. */
   facts(path: string, signal: AbortSignal): Promise<FileFacts | undefined>
   /** Files and directories, in any order. None when there is no such directory. */
   entries(path: string, signal: AbortSignal): Promise<readonly DirectoryEntry[]>
-  /** One level, unless it is there. */
+  /** Not recursive. Succeeds if the directory exists. */
   makeDirectory(path: string, signal: AbortSignal): Promise<void>
   rename(from: string, to: string, signal: AbortSignal): Promise<void>
-  /** A file, unless it is gone. */
+  /** Succeeds if the file is already gone. */
   remove(path: string, signal: AbortSignal): Promise<void>
-  /** False when it stays, as when it is not empty. */
+  /** False if the directory could not be removed, for example because it is not empty. */
   removeDirectory(path: string, signal: AbortSignal): Promise<boolean>
   syncDirectory(path: string, signal: AbortSignal): Promise<void>
-  /** Absolute and without links. Here `path` may be absolute too. */
+  /** Resolves symbolic links. `path` may be absolute. */
   realPath(path: string, signal: AbortSignal): Promise<string>
 }
 
@@ -42,7 +42,7 @@ export interface WebRequest {
   readonly url: URL
   readonly headers: Readonly<Record<string, string>>
   readonly body: readonly Buffer[]
-  /** The rest of a longer answer is not read. */
+  /** A longer response body is truncated. */
   readonly answerBytesMax: number
 }
 
@@ -53,25 +53,25 @@ export interface WebAnswer {
   readonly body: Buffer
 }
 
-/** Keeps its connections for the next request. Redirects are not followed. */
+/** Uses keep-alive connections and does not follow redirects. */
 export interface WebClient {
-  /** Rejects when there is no answer, or only a part of one. */
+  /** Rejects if the response is missing or incomplete. */
   send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>
   close(): void
 }
 
 export interface DatabaseAddress {
-  /** With the login. For SQL databases it may list several hosts. */
+  /** Includes credentials. SQL URLs may list several hosts. */
   readonly url: string
   /** MySQL: use verified TLS even without an `authority`. */
   readonly requiresTls?: boolean
-  /** In PEM. With one, the connection is encrypted, and the server must have a certificate of it. */
+  /** CA certificate in PEM. If set, TLS is required and the server is verified against it. */
   readonly authority: string | undefined
 }
 
 /** Calls reject with what the client library throws. */
 export interface DatabaseConnection {
-  /** False once the server or the network has ended it. */
+  /** False once the connection is lost. */
   isOpen(): boolean
 }
 
@@ -88,19 +88,19 @@ export interface SqlConnection extends DatabaseConnection {
 }
 
 export interface RedisConnection extends DatabaseConnection {
-  /** Commands are done in the order of the calls. Strings of the answer are buffers. */
+  /** Commands run in call order. Reply strings are Buffers. */
   send(command: readonly (string | Buffer)[]): Promise<unknown>
 }
 
-/** A connection to a database lasts until `life` is aborted. The client library is loaded for the first; without it that rejects with platformUnsupported. */
+/** A database connection lasts until `lifetime` is aborted. Drivers load on first use; a missing one rejects with platformUnsupported. */
 export interface Backends {
   /** PostgreSQL, MySQL or MariaDB, by the scheme of the URL. */
   sql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
   redis(address: DatabaseAddress, life: AbortSignal): Promise<RedisConnection>
-  /** `authority`: in PEM; undefined for those that Node.js trusts. */
+  /** `authority` is a CA certificate in PEM; undefined uses the Node.js defaults. */
   web(authority: string | undefined): WebClient
-  /** Of any number of bytes, without holding the loop. */
+  /** Hashes input of any size without blocking the event loop. */
   digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer>
-  /** Touches nothing yet. */
+  /** Performs no I/O. */
   directory(root: string): OutsideDirectory
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Time. The only source of it: every layer above the ports runs unchanged under the simulator's clock.
+// The only source of time, so that all higher layers run unchanged in the simulator's virtual time.
 import type { LoneInput } from '../pace/lone-input.ts'
 
 export interface Timer {
-  /** Forgets the callback. Harmless when it has fired. */
+  /** Does nothing if the timer has fired. */
   cancel(): void
 }
 
@@ -14,10 +14,10 @@ export interface Clock {
   realtime(): number
   /** Fires once, at least `delayMs` from now. */
   after(delayMs: number, fire: () => void): Timer
-  /** Fires when what runs now is over, with all that follows from it in promises. No more input is read before. */
+  /** Fires after the current callback and its microtasks, before any further input is read. */
   endOfJob(fire: () => void): void
-  /** Fires when all input that is ready now has been delivered: the end of the loop turn, where batches are closed. */
+  /** Fires at the end of the event-loop turn, after all ready input. Batches are closed here. */
   endOfTurn(fire: () => void): void
-  /** The way past these two ends for input that comes alone. Without it, all input waits for them. */
+  /** Lets input on an idle loop bypass `endOfJob` and `endOfTurn`. */
   readonly lone?: LoneInput | undefined
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Files that belong to the administrator and not to the node's data: certificates and keys.
+// Reads operator-managed files, such as certificates and keys.
 
 export interface FileReader {
-  /** The whole file. Paths as the administrator writes them. Rejects with PlatformError notFound, tooLarge or diskFailed. */
+  /** Reads the whole file. Rejects with notFound, tooLarge or diskFailed. */
   read(path: string): Promise<Buffer>
-  /** A mark that changes when the file is written or replaced; undefined when there is none to be seen. */
+  /** A token that changes when the file is modified or replaced; undefined if the file is inaccessible. */
   stamp(path: string): Promise<string | undefined>
 }

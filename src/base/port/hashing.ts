@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hashing of secrets. What is slow on purpose runs off the loop, and only so much of it at a time.
+// Cryptographic hashing. Password hashes run off the event loop with bounded concurrency.
 
 export type HashDigest = 'sha256' | 'sha512'
 
@@ -10,18 +10,18 @@ export interface ScryptCost {
   readonly parallel: number
 }
 
-/** Formats of other programs that are checked as a whole: cost and salt are in the text. */
+/** Self-describing hash formats that embed their cost and salt. */
 export type ForeignHash = 'bcrypt' | 'argon2'
 
-/** The slow ones reject with quotaExceeded when too many wait: a flood of passwords must not fill the memory. */
+/** Asynchronous methods reject with quotaExceeded when the queue is full, so that a login flood cannot exhaust memory. */
 export interface Hashing {
   scrypt(password: Buffer, salt: Buffer, cost: ScryptCost, length: number): Promise<Buffer>
-  /** PBKDF2-HMAC (RFC 8018), as long as the digest. It is the Hi() of SCRAM. */
+  /** PBKDF2-HMAC (RFC 8018) with the digest's output length: SCRAM's Hi(). */
   pbkdf2(password: Buffer, salt: Buffer, iterations: number, digest: HashDigest): Promise<Buffer>
-  /** Whether `hash`, as other programs store it, is that of the password. */
+  /** Verifies a password against a self-describing hash. */
   matches(kind: ForeignHash, password: Buffer, hash: string): Promise<boolean>
   hmac(digest: HashDigest, key: Buffer, content: Buffer | string): Buffer
   hash(digest: HashDigest, content: Buffer): Buffer
-  /** Takes the same time wherever the bytes differ. */
+  /** Constant-time comparison. */
   isEqual(a: Buffer, b: Buffer): boolean
 }

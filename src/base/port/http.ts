@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests by HTTP: of a node to servers that its configuration names, such as a webhook, and of `robustmq ctl` to the admin API.
+// Outbound HTTP: from a node to configured services such as webhooks, and from `robustmq ctl` to the admin API.
 
 export interface HttpRequest {
   readonly method: string
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: string | Buffer | undefined
-  /** Until the whole answer is there. */
+  /** Covers the whole response. */
   readonly timeoutMs: number
 }
 
@@ -14,7 +14,7 @@ export interface AdminRequest extends Pick<HttpRequest, 'method' | 'url' | 'head
   readonly body: string | undefined
   /** A server certificate in PEM that is accepted whatever its issuer and names. */
   readonly pinnedCertificate?: Buffer | undefined
-  /** Gets an answer that is a stream of events, as it comes; its `body` is empty then. */
+  /** Receives an event stream as it arrives; the response's `body` is then empty. */
   readonly onEvents?: ((text: string) => void) | undefined
 }
 
@@ -33,6 +33,6 @@ export type HttpOutcome =
   | { readonly kind: 'failed'; readonly reason: string }
 
 export interface HttpClient {
-  /** Never rejects. Redirects are not followed. Of a long answer only the first 64 KiB are read. */
+  /** Never rejects. Does not follow redirects. Reads at most 64 KiB of the response. */
   send(request: HttpRequest): Promise<HttpOutcome>
 }

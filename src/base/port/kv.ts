@@ -7,7 +7,7 @@ export interface KvRange {
   /** End, exclusive. */
   readonly lt: Buffer
   readonly reverse?: boolean
-  /** Most pairs to return. */
+  /** Maximum number of pairs. */
   readonly limit?: number
 }
 
@@ -16,19 +16,18 @@ export interface KvPair {
   readonly value: Buffer
 }
 
-/** A batch is applied whole or not at all. `value: undefined` deletes. Later operations win over earlier ones of the same key. */
+/** Batches are atomic. `value: undefined` deletes. The last operation on a key wins. */
 export interface KvOperation {
   readonly key: Buffer
   readonly value: Buffer | undefined
 }
 
-/** What a verification has found. */
 export interface KvVerification {
-  /** Of the keys and values that were read. */
+  /** Size of the keys and values read. */
   readonly bytes: number
-  /** Where to go on; undefined at the end of the range, and where it can't be read on. */
+  /** The key to resume from; undefined at the end of the range or if the rest is unreadable. */
   readonly next: Buffer | undefined
-  /** Keys whose values are not what was written, and the key from which on nothing can be read. */
+  /** Keys with corrupt values, and the key at which the range becomes unreadable. */
   readonly damaged: readonly Buffer[]
 }
 
@@ -37,17 +36,17 @@ export interface Kv {
   get(key: Buffer): Promise<Buffer | undefined>
   /** Values in the order of `keys`, read from one snapshot. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>
-  /** Unsynced batches survive the death of the process, and after a power loss a prefix of them survives. A synced batch makes all earlier ones durable. */
+  /** Unsynced batches survive a process crash; a prefix of them survives a power loss. A synced batch makes all earlier ones durable. */
   write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void>
   /** The pairs of a range, at most `limit` (default 1000) of them, read from one snapshot. Page on with `gte` = last key + '\0'. */
   scan(range: KvRange): Promise<readonly KvPair[]>
-  /** Reads at most `limit` (default 1000) pairs of a range and judges them. Damage that is found is told: it is not thrown, and ends nothing. */
+  /** Checks up to `limit` (default 1000) pairs. Corruption is returned, not thrown, and is not fatal. */
   verify(range: KvRange): Promise<KvVerification>
-  /** A consistent view that stays as it is while writes go on. Must be closed. */
+  /** Iterates over a snapshot. Must be closed. */
   iterate(range: KvRange): KvIterator
-  /** Gives the disk back what was deleted of a range. Takes as long as it takes, and room for what is left of it. Absent where that happens by itself. */
+  /** Reclaims the space of deleted keys. May be slow, and needs space for the surviving data. Absent if the store needs no compaction. */
   compact?(range: KvRange): Promise<void>
-  /** What it takes on the disk, about. */
+  /** Approximate size on disk. */
   tableBytes?(): number
   close(): Promise<void>
 }

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The memory that the process has, and how much it may have.
+// Process memory usage and limits.
 
 export interface Memory {
-  /** Bytes of the process that are in physical memory now. What was freed is among them until the system takes it back, which may be never. */
+  /** Resident set size. Includes freed memory that has not been returned to the system. */
   residentBytes(): number
-  /** Bytes of objects and buffers, with those that are garbage and not collected yet. */
+  /** Heap plus buffers, including uncollected garbage. */
   usedBytes(): number
-  /** Of these the bytes in the heap of the language. */
+  /** The JavaScript heap's part of `usedBytes`. */
   heapBytes(): number
-  /** Collects all garbage now. The process does nothing else meanwhile: about a second for 2 GiB. */
+  /** Runs a full, blocking garbage collection: about a second for 2 GiB. */
   collect(): void
-  /** So many bytes have passed through buffers that will soon be garbage. While that goes on in bulk, the collector may trade memory for time. */
+  /** Reports traffic through short-lived buffers. Under sustained load, the collector may trade memory for CPU time. */
   noteBulk?(bytes: number): void
-  /** Bytes of memory that the machine, or the container, has for its processes. */
+  /** This process's share of the machine's or container's memory. */
   readonly machineBytes: number
-  /** Bytes beyond which the heap of the language cannot grow: the process ends there. */
+  /** The heap limit; exceeding it aborts the process. */
   readonly heapBytesMax: number
 }

@@ -6,7 +6,7 @@ export interface Counter {
 }
 
 export interface Histogram {
-  /** `count`: so many times, 1 by default. */
+  /** Records `value` `count` times, once by default. */
   observe(value: number, count?: number): void
 }
 
@@ -18,9 +18,9 @@ export interface LabelledValue {
 /** Label names are fixed at creation and their values come from closed sets, so that cardinality is bounded. */
 export interface Metrics {
   counter(name: string, help: string, labels?: Readonly<Record<string, string>>): Counter
-  /** `read` is called at each exposition. One whose name ends in `_total` only grows: it is shown as a counter. */
+  /** `read` is called on each scrape. A name ending in `_total` is exposed as a counter and must not decrease. */
   gauge(name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>): void
-  /** A gauge whose series come and go. Their labels are of no closed set, so the caller bounds their number. Absent where nothing is scraped. */
+  /** A gauge with dynamic series, whose cardinality the caller must bound. Absent where nothing is scraped. */
   gauges?(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void
   /** `buckets` are upper bounds, ascending, in the unit the name ends in. */
   histogram(name: string, help: string, buckets: readonly number[], labels?: Readonly<Record<string, string>>): Histogram

@@ -3,9 +3,9 @@
 
 export type Transport = 'tcp' | 'tls' | 'ws' | 'wss'
 
-/** Who a verified client certificate says the peer is. Names of a kind that it does not have are an empty list. */
+/** The identity in a verified client certificate. */
 export interface ClientCertificate {
-  /** Of the subject; undefined when there is none, or more than one. */
+  /** The subject's CN; undefined unless there is exactly one. */
   readonly commonName: string | undefined
   /** Distinguished name of the subject, most specific part first: 'CN=meter-7,O=Example'. */
   readonly subject: string
@@ -14,43 +14,43 @@ export interface ClientCertificate {
   readonly emails: readonly string[]
 }
 
-/** Why the owner closes a channel. A transport that can tell the peer does (WebSocket close codes); the others only close. */
+/** Sent to the peer if the transport supports it, as a WebSocket close code. */
 export type CloseReason = 'done' | 'goingAway' | 'protocolError' | 'policy' | 'tooLarge' | 'failure' | 'tryLater'
 
-/** What the owner of a channel is told. No call comes after `onClose`. */
+/** Receives a channel's events. `onClose` is the last call. */
 export interface ChannelHandler {
-  /** True when `onData` is done with its chunk when it returns: the transport may then read the next one into the same memory. */
+  /** Set if `onData` does not retain its chunk, so that the transport may reuse the read buffer. */
   readonly borrowsChunks?: boolean
-  /** Bytes that arrived. Unless it borrows them, the chunk belongs to the handler. */
+  /** The handler owns `chunk` unless it sets `borrowsChunks`. */
   onData(chunk: Buffer): void
-  /** So many bytes have come of something that is told when it is whole: the peer is there, and busy. Transports without such things do not call it. */
+  /** Part of a transport frame has arrived, which shows that the peer is alive. Framed transports only. */
   onPart?(bytes: number): void
   /** Everything queued has been handed to the transport. */
   onDrain(): void
-  /** The peer will send nothing more, and may still read. The handler ends the channel when it has answered. Not every transport can tell. */
+  /** The peer half-closed and may still read. The handler ends the channel after responding. Not all transports report this. */
   onEnd(): void
   onClose(error: Error | undefined): void
 }
 
 export interface Channel {
   readonly transport: Transport
-  /** The client, also behind a trusted proxy, for logs, limits and access rules: '192.0.2.1:50000'. */
+  /** The client's address, resolved through trusted proxies: '192.0.2.1:50000'. */
   readonly remote: string
-  /** The address of this machine to which the peer has connected, without the port. Only channels of TCP and TLS tell it. */
+  /** The local IP address of the connection. TCP and TLS only. */
   localHost?(): string | undefined
-  /** Undefined when the peer showed none, or was not asked. One that could not be verified never gets as far as a channel. */
+  /** Undefined if the peer presented none. Connections with an invalid certificate never become channels. */
   readonly certificate: ClientCertificate | undefined
   /** Queues bytes, which must not change afterwards. */
   write(bytes: Buffer): void
-  /** As `write`. True when the bytes have all been taken, so that their memory may be used again. Only channels of TCP and TLS have it. */
+  /** Like `write`, but returns true if everything was written and the buffer may be reused. TCP and TLS only. */
   lend?(bytes: Buffer): boolean
-  /** As `write` for each piece, but in one call of the system where it takes them. Only channels of TCP and TLS have it. */
+  /** Vectored `write`. TCP and TLS only. */
   writeAll?(pieces: readonly Buffer[]): void
-  /** As `write` of both in one buffer, but `body` is not copied: many channels may wait with the same one. */
+  /** Writes `head` and `body` as a unit without copying `body`, which many channels may share. */
   writeJoined?(head: Buffer, body: Buffer): void
   /** Bytes queued and not yet taken by the transport. */
   queuedBytes(): number
-  /** Stops, or goes on, reading: back-pressure towards the peer. A chunk that is being taken apart may still be told. */
+  /** Stops reading, which applies backpressure. Data from the current chunk may still be delivered. */
   pause(): void
   resume(): void
   /** Sends what is queued, then closes. `graceMs` bounds the wait for a peer that does not read. */
@@ -65,21 +65,18 @@ export interface Listener {
   start(accept: (channel: Channel) => ChannelHandler): Promise<void>
   /** Stops accepting; open channels stay open. */
   stop(): Promise<void>
-  /**
-   * Shows other certificates to those who connect from now on; open channels stay open. Only for listeners that were made with `tls`.
-   * Throws configInvalid, and keeps the ones it has, when they cannot be used.
-   */
+  /** Replaces a TLS listener's certificates for new connections. Throws configInvalid and keeps the old ones if they are unusable. */
   setTls(tls: TlsMaterial): void
 }
 
 export interface Network {
-  /** Other processes serve what is accepted here: nothing comes of a channel but its end, and it can only be held back or closed. */
+  /** Accepted connections are handed to workers. Channels here report only their end, and can only be paused or closed. */
   readonly servesElsewhere?: boolean
-  /** There with `servesElsewhere`: for listeners whose connections this process serves itself. */
+  /** Set with `servesElsewhere`: the network for listeners that bypass the workers. */
   readonly servedHere?: Network
-  /** Another process accepts the connections, and hands them to this one: a listener that the other one does not have gets none. */
+  /** This is a worker. It receives connections only for listeners that the parent process also has. */
   readonly acceptsElsewhere?: boolean
-  /** Channels that all listeners together can have open: the process has room for no more. */
+  /** Maximum open channels across all listeners, given the descriptor limit. */
   readonly channelsMax: number
   /** Throws configInvalid when the certificates cannot be used. */
   listener(options: ListenOptions): Listener
@@ -91,14 +88,14 @@ interface ListenAddress {
   readonly host: string
   /** 0 lets the system choose. */
   readonly port: number
-  /** Connections that the owner keeps open; many more than that are not even taken through a handshake. Absent for no limit. */
+  /** The owner's connection limit. Connections far beyond it are dropped before the handshake. Absent for no limit. */
   readonly connectionsMax?: number
   /** Absent unless client addresses are taken from proxies. */
   readonly proxy?: ProxyOptions
 }
 
 export interface ProxyOptions {
-  /** Addresses and CIDR ranges of the proxies that are believed. */
+  /** Addresses and CIDR ranges of trusted proxies. */
   readonly trusted: readonly string[]
   /** The configuration key that requires a PROXY protocol header of every connection, for log lines. Undefined when none is expected. */
   readonly protocolKey: string | undefined
@@ -130,15 +127,14 @@ interface WssOptions {
   readonly webSocket: WebSocketOptions
 }
 
-/** A file in PEM, as it was read. */
 export interface PemFile {
-  /** Where it comes from, for messages. */
+  /** For error messages. */
   readonly path: string
   readonly bytes: Buffer
 }
 
 export interface KeyPair {
-  /** The certificate, followed by those between it and the root. */
+  /** The certificate followed by its intermediates. */
   readonly cert: PemFile
   readonly key: PemFile
 }
@@ -147,21 +143,21 @@ export interface KeyPair {
 export type VerifyClient = 'none' | 'optional' | 'required'
 
 export interface TlsMaterial {
-  /** Shown to clients that name no host, or one that none of the certificates is for. */
+  /** The default certificate, used if SNI is absent or matches none. */
   readonly pair: KeyPair
-  /** Further ones: the first that is for the host which the client names is shown (SNI). */
+  /** Additional certificates; the first that matches the SNI name is used. */
   readonly others: readonly KeyPair[]
-  /** Issuers of client certificates. There is one wherever clients are asked for a certificate. */
+  /** CAs for client certificates. Present whenever clients are verified. */
   readonly ca: PemFile | undefined
 }
 
 export interface WebSocketOptions {
-  /** Served beside '/' and '/mqtt', which clients ask for without being told. */
+  /** Served in addition to the conventional '/' and '/mqtt'. */
   readonly path: string
-  /** Origins from which pages may connect besides those of the same host; '*' for any. Clients that are no browsers send none, and are let in. */
+  /** Allowed cross-origin pages; '*' for any. Requests without an Origin header are always allowed. */
   readonly origins: readonly string[]
-  /** Whether pages of any origin may connect when `origins` names none. Asked for each of them. */
+  /** Whether any origin is allowed while `origins` is empty. Evaluated per request. */
   readonly opensToPages: () => boolean
-  /** Largest message, in bytes. Clients join packets that wait into one. */
+  /** Maximum WebSocket message size. Clients may put several packets in one message. */
   readonly messageBytesMax: number
 }

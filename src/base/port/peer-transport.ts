@@ -1,34 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
-// How replicas reach each other: frames by class of traffic, and snapshots beside them (M3, R38). It may lose, delay and repeat
-// frames, and reorder those of different classes; it never alters one, and never delivers one to another incarnation of a node (M4).
+// Transport between Raft replicas: frames by traffic class, and snapshots on separate streams. Frames may be lost, delayed, duplicated
+// or reordered across classes, but are never altered or delivered to another incarnation of a node.
 import type { Gathered } from '../binary/gathered.ts'
 
 /** A node's number in its cluster, from 1. */
 export type NodeId = number
 
-/** Neither class waits behind the other: 'control' is votes, heartbeats and reads; 'append' is everything that carries entries (R17). */
+/** 'control' carries votes, heartbeats and reads; 'append' carries entries. Neither class blocks the other. */
 export type TrafficClass = 'control' | 'append'
 
-/** What the host is told. No call comes after `stop` has resolved. */
+/** Receives transport events until `stop` resolves. */
 export interface TransportHandler {
-  /** Throws when the bytes are no frame: the connection that brought them is to be closed. */
-  /** A PlatformError that is thrown closes the stream on which the frame came; the sender is told, and opens another one. */
+  /** Throwing a PlatformError, as for a malformed frame, closes the stream. The sender is notified and opens a new one. */
   onFrame(from: NodeId, frame: Buffer): void
   /** A frame to that node may have been lost: its connection broke or cannot be made, or its queue is full. */
   onUnreachable(node: NodeId): void
-  /** Nobody listens at that node any more: its process has ended, and it leads nothing. */
+  /** The node refuses connections, so its process has exited and it cannot be a leader. */
   onGone(node: NodeId): void
-  /** A peer sends a snapshot. A rejection tells the sender that it was not taken; the iteration throws when the stream breaks. */
+  /** Receives a snapshot. A rejection is reported to the sender; `chunks` throws if the stream breaks. */
   onSnapshot(from: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void>
 }
 
 export interface PeerTransport {
   start(handler: TransportHandler): Promise<void>
-  /** Never waits and never throws: what does not fit into the bounded queue of that class is dropped, and reported. */
+  /** Never blocks or throws. A frame that overflows its class's queue is dropped and reported. */
   send(to: NodeId, traffic: TrafficClass, frame: Gathered): void
-  /** Resolves when the peer has taken all of it, that is when its `onSnapshot` has resolved. Rejects when it has not. */
+  /** Resolves when the peer's `onSnapshot` has resolved; rejects otherwise. */
   sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void>
-  /** Where nodes are reached, from now on. A node that is not named is no longer connected to. */
+  /** Replaces the peer addresses and disconnects nodes that are not listed. */
   setPeers(peers: ReadonlyMap<NodeId, string>): void
   stop(): Promise<void>
 }

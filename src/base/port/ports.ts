@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All outside effects of a node in one value. Opened once by roles/ports.ts, or by the simulator.
+// All of a node's I/O dependencies. Created once by roles/ports.ts or by the simulator.
 import type { Backends } from './backends.ts'
 import type { Clock } from './clock.ts'
 import type { Compression } from './compression.ts'
@@ -27,18 +27,18 @@ export interface Ports {
   readonly files: FileReader
   readonly kv: Kv
   readonly network: Network
-  /** Absent where there is nobody outside, as in the simulator. */
+  /** Absent in the simulator. */
   readonly http?: HttpClient
   readonly sources: SourceClients
   /** Absent in the simulator. */
   readonly threads?: Threads
-  /** Absent where there is nothing outside, as in the simulator. */
+  /** Absent in the simulator. */
   readonly backends?: Backends
-  /** Variables that the process was started with. Absent for none. */
+  /** The process environment. */
   readonly environment?: Readonly<Record<string, string | undefined>>
   readonly logger: Logger
   readonly metrics: Metrics
   readonly probe: Probe
-  /** Ends the process at once, with the reason as its last words (R48). Does not return control to the caller's work. */
+  /** Logs the reason and exits immediately, for failures after which durability is unknown. The caller's work does not continue. */
   readonly crash: (reason: Error) => void
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Randomness, injected. Streams are independent: a new draw in one does not shift the others.
+// Injected randomness. Named streams are independent, so an extra call on one does not change a seeded run of the others.
 
 export interface Random {
   uint32(): number

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers outside the cluster that know users or have messages, and the keys by which tokens are verified. Every call ends within the time-out that its client was
-// opened with, and rejects with a message for the log: it names the server and no secret.
+// Clients for external servers, used by authentication sources and connectors. Calls end within the client's timeout. Error messages
+// name the server and contain no secrets.
 import type { DatabaseAddress, SqlConnection } from './backends.ts'
 import type { HttpClient } from './http.ts'
 
-/** What a server has about a user, by name of column or field. */
+/** A user's record, by column or field name. */
 export type SourceRecord = Readonly<Record<string, unknown>>
 
-/** A database. */
+/** Looks up user records in a database. */
 export interface RecordClient {
-  /** The records that match, two at most. `values` take the places that the query leaves open, and are sent beside it. */
+  /** Returns at most two matches. `values` are bound as query parameters. */
   find(values: readonly string[]): Promise<readonly SourceRecord[]>
   close(): void
 }
@@ -29,65 +29,62 @@ export interface DirectoryClient {
   close(): void
 }
 
-/** With connections of its own, so that others do not wait for this server. */
+/** An HTTP client with its own connection pool, so that a slow server does not delay others. */
 export interface ServiceClient extends HttpClient {
   close(): void
 }
 
 export interface SourceLimits {
   readonly timeoutMs: number
-  /** At a time. */
   readonly connectionsMax: number
 }
 
 export interface DirectorySettings {
   readonly url: string
-  /** Who may search; undefined for anybody. */
+  /** Undefined for an anonymous search. */
   readonly bindDn: string | undefined
   readonly bindPassword: string | undefined
   readonly base: string
-  /** That holds the user name. */
+  /** The attribute that holds the user name. */
   readonly userAttribute: string
-  /** Which entries are users, as LDAP writes filters. */
+  /** An LDAP filter that selects user entries. */
   readonly filter: string
 }
 
 /** RFC 7517. */
 export type JsonWebKey = Readonly<Record<string, unknown>>
 
-/** Where a server listens. */
 export interface SocketAddress {
   readonly host: string
   readonly port: number
-  /** Undefined for plain TCP. `ca`: who is trusted besides nobody else; undefined for those that Node.js trusts. */
+  /** Undefined for plain TCP. `ca` replaces the CAs that Node.js trusts by default. */
   readonly tls:
     | { readonly ca: Buffer | undefined; readonly cert: Buffer | undefined; readonly key: Buffer | undefined; readonly isVerified: boolean }
     | undefined
 }
 
 export interface SocketHandler {
-  /** Bytes can be written; with TLS after the handshake. */
+  /** The socket is connected and any TLS handshake is complete. */
   opened(): void
   received(chunk: Buffer): void
-  /** What was written has been taken. */
+  /** The write buffer is empty. */
   drained(): void
-  /** Once. `reason` is what the system says, undefined when the server has closed. */
+  /** Called once. `reason` is the system error, or undefined if the server closed the connection. */
   closed(reason: string | undefined): void
 }
 
 export interface OutgoingSocket {
-  /** False when much waits already. */
+  /** False signals backpressure: wait for `drained`. */
   write(bytes: Buffer): boolean
-  /** Stops, or goes on, reading. */
   pause(): void
   resume(): void
-  /** What was written before still leaves. */
+  /** Closes after flushing pending writes. */
   destroy(): void
 }
 
-/** Opening connects to nothing: the first question does. */
+/** Clients connect lazily, on their first request. */
 export interface SourceClients {
-  /** `statement` with a place for each value, as the server writes them: '$1' or '?'. */
+  /** `statement` uses the server's parameter markers: '$1' or '?'. */
   sql(url: string, statement: string, limits: SourceLimits): RecordClient
   /** Connections to the first host of the address that accepts writes. */
   sqlWriter(address: DatabaseAddress, limits: SourceLimits): SqlPool
@@ -95,7 +92,7 @@ export interface SourceClients {
   redis(url: string, limits: SourceLimits): RecordClient
   ldap(settings: DirectorySettings, limits: SourceLimits): DirectoryClient
   http(limits: SourceLimits & { readonly answerBytesMax: number }): ServiceClient
-  /** Connects at once. The handler is told nothing before this has returned. */
+  /** Connects immediately. The handler is never called before this returns. */
   socket(address: SocketAddress, handler: SocketHandler): OutgoingSocket
   /** Reads a public key or a certificate. Undefined unless it has a key that can verify tokens. */
   publicKey(pem: Buffer): JsonWebKey | undefined

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Threads that do work which would hold the event loop for long.
+// Worker threads for jobs that would block the event loop.
 
 export interface Thread {
   /**
-   * Gives a job to the thread and resolves with its result; one job at a time. `moved` is memory of the job that is handed over, not copied.
-   * Rejects when the thread has ended or ends meanwhile: with tooLarge when it has run out of memory.
+   * Runs one job at a time. The buffers in `moved` are transferred, not copied. Rejects if the thread ends, with tooLarge if it ran
+   * out of memory.
    */
   ask(job: unknown, moved: readonly ArrayBuffer[]): Promise<unknown>
-  /** Ends the thread, also in the middle of a job. */
+  /** Terminates the thread, even during a job. */
   end(): Promise<void>
 }
 
 export interface Threads {
-  /** `module`: a file of the program that answers each message with one message, such as 'dist/roles/search-thread.js'. */
+  /** `module` is a program file that replies once to each message, such as 'dist/roles/search-thread.js'. */
   start(module: string, heapBytesMax: number): Thread
 }

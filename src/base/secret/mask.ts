@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings as anybody may see them: references stay, literal secrets are masked.
+// Masks literal secrets in settings for display. References remain visible.
 import { withoutReferences } from './reference.ts'
 
 /** Shown in place of a secret. */
@@ -13,7 +13,7 @@ export const maskSecret = (text: string): string => (withoutReferences(text).rep
 
 export const isUrl = (text: string): boolean => /^[a-z][a-z0-9+]*:\/\//i.test(text)
 
-/** A URL without its credentials. Text that is no URL is masked as a whole. */
+/** Masks a URL's credentials. Anything that is not a URL is masked entirely. */
 export const maskUrl = (text: string): string => mapCredentials(text, maskSecret)
 
 /** Free text without the passwords of the URLs in it. */

@@ -7,7 +7,7 @@ export function encodeCheckedJson(value: object): Buffer {
   return Buffer.from(`${line}\n${lineChecksum(line)}\n`)
 }
 
-/** Undefined when the bytes are damaged. Any other result is what this or a newer version wrote. */
+/** Undefined if corrupt. Any other result was written by this or a newer version. */
 export function decodeCheckedJson<Value extends object>(bytes: Buffer): Value | undefined {
   const [line = '', sum, end] = bytes.toString().split('\n')
   return sum === lineChecksum(line) && end === '' ? (JSON.parse(line) as Value) : undefined

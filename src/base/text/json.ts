@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads JSON that may be malformed, for callers that need no reason why it is.
+// JSON parsing that returns undefined instead of throwing.
 
 export type JsonObject = Readonly<Record<string, unknown>>
 
-/** Undefined when the text is no JSON. Bytes are read as UTF-8. */
+/** Buffers are decoded as UTF-8. */
 export function parseJson(text: string | Buffer): unknown {
   try {
     return JSON.parse(text.toString())
@@ -12,7 +12,7 @@ export function parseJson(text: string | Buffer): unknown {
   }
 }
 
-/** Undefined when the text is no JSON, or holds a value other than an object. */
+/** Undefined unless the input is a valid JSON object. */
 export function parseJsonObject(text: string | Buffer): JsonObject | undefined {
   const value = parseJson(text)
   return isJsonObject(value) ? value : undefined

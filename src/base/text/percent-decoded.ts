@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Parts of addresses as people write them.
+// Lenient percent-decoding for URLs typed by users.
 
-/** A text in which some '%' begins no escape stands for itself. */
+/** Returns `text` unchanged if it has an invalid escape. */
 export function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text)

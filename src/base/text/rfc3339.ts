@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Points in time as RFC 3339 writes them (section 5.6).
+// Parses and formats RFC 3339 timestamps (section 5.6).
 //
 //   date-time := YYYY '-' MM '-' DD ('T' | 't' | ' ') hh ':' mm ':' ss ['.' digit+] ('Z' | 'z' | ('+' | '-') hh ':' mm)
 
@@ -7,7 +7,7 @@ const DATE_TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9})
 const DAY_MS = 86_400_000
 const MONTH_DAYS = Object.freeze([31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31])
 
-/** Milliseconds since 1970; undefined when it is not a time. A leap second is the first of the next minute. */
+/** Milliseconds since 1970, or undefined if invalid. A leap second rolls over into the next minute. */
 export function parseRfc3339(text: string): number | undefined {
   const found = DATE_TIME.exec(text)
   if (found === null) return undefined
@@ -38,7 +38,7 @@ const isLeap = (year: number): boolean => year % 4 === 0 && (year % 100 !== 0 ||
 
 const daysOf = (year: number, month: number): number => (MONTH_DAYS[month - 1] as number) + (month === 2 && isLeap(year) ? 1 : 0)
 
-/** In the Gregorian calendar, also before it was in use. */
+/** Uses the proleptic Gregorian calendar. */
 function daysSince1970(year: number, month: number, day: number): number {
   const before = year - 1
   let days = before * 365 + Math.floor(before / 4) - Math.floor(before / 100) + Math.floor(before / 400) - DAYS_BEFORE_1970

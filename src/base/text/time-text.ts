@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Points in time as people and dashboards write them in a query.
+// Parses absolute and relative times in queries.
 //
 //   time := RFC 3339 | YYYY '-' MM '-' DD | digit+ | 'now' [('-' | '+') duration]        a date begins in UTC; digits are seconds or milliseconds since 1970
 import { parseDuration } from '../config/text/duration.ts'
@@ -10,9 +10,9 @@ const MILLISECONDS_MIN = 1e11
 /** The end of the year 9999. */
 const TIME_MS_MAX = 253_402_300_799_999
 
-/** Milliseconds since 1970, and 0 for an earlier time; undefined when the text is no time. */
+/** Milliseconds since 1970, clamped to 0; undefined if invalid. */
 export function parseTime(text: string, nowMs: number): number | undefined {
-  // A '+' that was not escaped in a URL arrives as a blank.
+  // An unescaped '+' in a URL arrives as a space.
   const timeMs = timeOf(text.replace(/(?<=^now|:\d\d(?:\.\d+)?) (?=\d)/, '+'), nowMs)
   return timeMs === undefined || timeMs > TIME_MS_MAX ? undefined : Math.max(0, timeMs)
 }

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What readers have still to get of the logs: asked for when the disk runs short of room, so that what everybody has read goes first.
+// Retention holds: the records that consumers still need. Collected when disk space runs low, so that fully consumed records are
+// deleted first.
 import type { LogId, Position } from './engine-client.ts'
 
 export interface ClaimSink {
-  /** A reader that is connected is owed the records of `log` at or after `from` whose topic matches. */
+  /** A connected consumer needs the matching records of `log` starting at `from`. */
   behind(filter: string, log: LogId, from: Position): void
-  /** A session that is away is owed all that matches, but for what lies before the places that it has reached. */
+  /** An offline session needs all matching records except those before its positions in `reached`. */
   away(filter: string, reached: ReadonlyMap<LogId, Position>): void
-  /** A record that was sent and may have to be sent again. */
+  /** An unacknowledged record that may need redelivery. */
   inFlight(log: LogId, position: Position): void
 }
 
-/** Tells of every claim. What is appended after the call has begun needs not be told of. */
+/** Reports every hold. Records appended after the call starts need not be covered. */
 export type ClaimSource = (sink: ClaimSink) => Promise<void>

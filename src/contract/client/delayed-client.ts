@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the meta service keeps of messages that are to be published later. Committed and rejected as in MetaClient.
+// Storage of delayed messages in the meta service. Durability and rejections are those of MetaClient.
 import type { WillAuthor } from '../record/session.ts'
 
-/** In the order of their time, and of being stored. */
+/** Keys sort by due time, then by insertion order. */
 export interface DelayedKey {
   /** When it is to be published, ms since 1970. */
   readonly dueMs: number
-  /** Unique for ever. */
+  /** Never reused. */
   readonly id: number
 }
 
@@ -25,17 +25,17 @@ export interface DelayedMessage extends DelayedHead {
   /** Encoded headers, as in a record. */
   readonly headers: Buffer
   readonly payload: Buffer
-  /** Who gave it: asked about again when it is published (Q22). Absent in what older versions stored. */
+  /** The publisher's identity, authorized again when the message is due. Absent in data from older versions. */
   readonly author?: WillAuthor | undefined
 }
 
-/** A message that waits, without its content. */
+/** A pending message without its content. */
 export interface DelayedEntry extends DelayedKey, DelayedHead {
-  /** Of headers and payload. */
+  /** Size of headers and payload. */
   readonly sizeBytes: number
 }
 
-/** A QoS 2 message of a client that was stored and that the client has not released yet. */
+/** A stored QoS 2 publish that awaits its PUBREL. */
 export interface DelayedReceipt {
   readonly publisher: number
   readonly packetId: number
@@ -43,22 +43,22 @@ export interface DelayedReceipt {
 
 export interface DelayedClient {
   /**
-   * Stores a message. `packetId` (QoS 2, else undefined) is remembered for the publisher in the same write: until it is released, the same id
-   * stores nothing and gives the key of the first (D14). Rejects with fenced when the publisher has stored something of QoS 2 under a later
-   * `epoch` than this, unless it is 0: then its client has sent the message again.
+   * Stores a message. For QoS 2, `packetId` is recorded atomically: until it is released, a duplicate stores nothing and returns the
+   * original key (D14). Rejects with fenced if `epoch` is nonzero and the publisher has stored a QoS 2 message under a later one,
+   * since the client has then resent this message.
    */
   put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey>
-  /** All that wait, in pages by key. */
+  /** Pending messages, paged by key. */
   entries(after: DelayedKey | undefined, count: number): Promise<readonly DelayedEntry[]>
-  /** In the order of `keys`; undefined for one that does not wait any more. */
+  /** In the order of `keys`; undefined for a message that is no longer pending. */
   messages(keys: readonly DelayedKey[]): Promise<readonly (DelayedMessage | undefined)[]>
-  /** Removes messages: they are published, or are not to be. Whether each of them waited. */
+  /** Removes published or cancelled messages. Returns whether each was pending. */
   take(keys: readonly DelayedKey[]): Promise<readonly boolean[]>
-  /** Of all publishers. Packet id 0 stands for none: only that something is remembered for the publisher. */
+  /** All publishers' receipts. Packet id 0 only marks that state exists for the publisher. */
   receipts(): Promise<readonly DelayedReceipt[]>
   /** Packet ids of one publisher, whichever broker has stored the messages. */
   receiptsOf(publisher: number): Promise<readonly number[]>
-  /** The client has let go of the packet id. */
+  /** Forgets a receipt after PUBREL. */
   release(receipt: DelayedReceipt): Promise<void>
   /** Forgets all receipts of publishers whose sessions have ended; their messages stay. */
   forget(publishers: readonly number[]): Promise<void>

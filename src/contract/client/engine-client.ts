@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the storage engine offers to brokers. In the all-in-one process these are direct calls on batches; between processes, streams of batches.
+// The storage engine's interface to brokers: append, live delivery and reads of record batches.
 import type { RecordBatch } from '../record/record-batch.ts'
 import type { Loss } from './loss.ts'
 
 /** Identity of a log. Stripes are numbered densely from 0, independent logs after them; the number of a log that was removed is not used again. */
 export type LogId = number
 /**
- * In a cluster a publisher can't wait until all agree on the number of a new log. It is given one from here on, which names the log on this node until the process ends:
- * `logOf` gives it, and whoever publishes uses it. Subscribers and readers meet the log under its own number.
+ * Ids from here on are process-local aliases. In a cluster, `logOf` returns one so that publishers need not wait for consensus on a
+ * new log's id. Consumers see only the real id.
  */
 export const PROVISIONAL_LOGS: LogId = 2 ** 30
 /** Dense, from 0, one for each record of a log. */
@@ -18,10 +18,10 @@ export type StorageType = 'memory' | 'rocksdb' | 'segment'
 /** 'shared': many topics in one log, a stripe. 'independent': a log of its own for one topic. */
 export type StorageModel = 'shared' | 'independent'
 
-/** One of the logs of a topic that has a fixed number of them. */
+/** Identifies one partition of a topic. */
 export interface PartitionName {
   readonly topic: string
-  /** 32 hexadecimal digits, never used again: a topic that is removed and made anew has other logs. */
+  /** 32 hex digits, never reused, so a recreated topic gets new logs. */
   readonly topicId: string
   /** From 0. */
   readonly index: number
@@ -31,29 +31,32 @@ export interface LogDescription {
   readonly id: LogId
   readonly storage: StorageType
   readonly model: StorageModel
-  /** Of an independent log. */
+  /** Set for an independent log. */
   readonly topic?: string
-  /** Of an independent log that is one of several of its topic. */
+  /** Set for a partition. */
   readonly partition?: PartitionName
-  /** Of a stripe that came later, for topics that are to have so many replicas. */
+  /** Set for an additional stripe, created for topics with this replication factor. */
   readonly replicas?: number
-  /** Of a stripe that came later: its place among the stripes with as many replicas, from 0. */
+  /** Zero-based index among the additional stripes with the same replication factor. */
   readonly index?: number
 }
 
-/** 'appended' is given once the batch is committed: fsynced on a majority, and retained values stored. */
+/** 'appended' means committed: fsynced on a quorum, with retained values stored. */
 export type AppendOutcome =
   | { readonly kind: 'appended'; readonly basePosition: Position }
-  /** Certainly not stored. 'too-large' and 'limit': nor would it be if it were tried again. */
+  /** Definitely not stored. 'too-large' and 'limit' are not retriable. */
   | { readonly kind: 'rejected'; readonly reason: 'busy' | 'stopping' | 'too-large' | 'limit' | 'removed' }
-  /** Certainly not stored; only of a packed record with a producer. 'sequence': a record before it is missing, or it is older than those that are remembered. 'producer-epoch': a later epoch has written. */
+  /**
+   * An idempotent producer's record was not stored. 'sequence': there is a gap, or the record predates the deduplication window.
+   * 'producer-epoch': the producer was fenced.
+   */
   | { readonly kind: 'rejected'; readonly reason: 'sequence' | 'producer-epoch' }
-  /** Never said by a log: the payload does not fit the schema of its topic, so that the message is not published. */
+  /** The payload failed schema validation before it reached a log. */
   | { readonly kind: 'rejected'; readonly reason: 'invalid'; readonly problem: string }
   /** May or may not become committed. */
   | { readonly kind: 'unknown' }
 
-/** The position at which a log stood when an interest took effect: records from here on are delivered. */
+/** A log's end when an interest took effect. Delivery starts here. */
 export interface LogPosition {
   readonly log: LogId
   readonly position: Position
@@ -62,19 +65,19 @@ export interface LogPosition {
 export interface ReadRequest {
   readonly log: LogId
   readonly from: Position
-  /** Topic filters; a record is returned when any of them matches. What is made of a long array is kept for the next read with it, so it must never change. */
+  /** Records matching any filter are returned. Matchers are cached by array identity, so never modify the array. */
   readonly filters: readonly string[]
-  /** About how many bytes of records to return at most. At least one record is returned when there is one. */
+  /** Soft size limit. At least one record is returned if any exists. */
   readonly bytesMax: number
-  /** Records that are wanted now: few more are read. As many as there are room for by default. */
+  /** Soft limit on the record count. */
   readonly recordsMax?: number
-  /** Packed records are returned as they are, the first one whole although `from` lies inside it. Without this, readers get the messages in them. */
+  /** Returns packed records whole, even if `from` lies inside one, instead of unpacking them. */
   readonly asStored?: boolean
-  /** Who reads, as those who look after the logs know it: they are told when it is held up by damage. */
+  /** Names the consumer in reports of corruption that blocks it. */
   readonly reader?: string | undefined
 }
 
-/** For records of one topic that have a key. */
+/** Selects a topic's records by key. */
 export interface KeyReadRequest {
   readonly log: LogId
   readonly topic: string
@@ -87,15 +90,15 @@ export interface KeyReadRequest {
 export interface ReadResult {
   /** Matching records in order of position; a batch may have gaps. */
   readonly batches: readonly RecordBatch[]
-  /** Where to read on. Everything before it has been looked at. */
+  /** The position to resume from. Everything before it was scanned. */
   readonly next: Position
   /** `next` is the end of the log as of now. */
   readonly atEnd: boolean
-  /** Records between `from` and this position are gone (retention). Equal to `from` when nothing is missing of what matches. */
+  /** Where the read actually started. Greater than the requested `from` if retention deleted matching records. */
   readonly from: Position
-  /** What is missing before that position; absent when nothing is known but the positions. */
+  /** The records lost before `from`; absent if only the positions are known. */
   readonly lost?: Loss
-  /** Matching records from there to `next` that are gone by the retention of their topics, as far as that is known. Absent for none. */
+  /** Known matching records in [from, next) that per-topic retention deleted. Absent for none. */
   readonly removed?: number
 }
 
@@ -103,7 +106,10 @@ export interface ReadResult {
 export interface TailSink {
   /** A committed batch of which at least one topic matches a registered filter. */
   onCommitted(log: LogId, batch: RecordBatch): void
-  /** The records of `log` from `from` to its end of now were not handed over, and are there to be read: this node was so far behind the others that it was given their state. */
+  /**
+   * This replica installed a snapshot, so the records from `from` to the current end were not delivered. The sink reads them from the
+   * log.
+   */
   onSkipped?(log: LogId, from: Position): void
   /** The packed records from `from` to the current end of a partition were too costly to unpack synchronously. The sink reads them from the log. */
   onDeferred?(log: LogId, from: Position, topics: readonly string[]): void
@@ -112,51 +118,55 @@ export interface TailSink {
 }
 
 export interface EngineClient {
-  /** All logs there are, by id. Stripes stay as they are while the process runs; independent logs come and go. */
+  /** All logs, sorted by id. Stripes last as long as the process; independent logs come and go. */
   logs(): readonly LogDescription[]
-  /** Undefined for a log that has been removed, or that there never was. Such a log may be used like one that is empty, but for appends, which are rejected as 'removed'. */
+  /** Undefined for a removed or unknown log. Such a log reads as empty and rejects appends as 'removed'. */
   describe(log: LogId): LogDescription | undefined
   /**
-   * The log for a topic's messages. For 'shared', the default, always the same. For 'independent' the log of the topic, which is created when there is none: it is known at
-   * once, and begins at position 0 for everybody; what is appended to it waits until it is. When there are too many independent logs it is the shared one.
+   * Routes a topic to its log. The mapping is stable for 'shared', the default. For 'independent', a missing log is created: its id is
+   * usable immediately, it starts at position 0, and appends wait for the creation. At the limit of independent logs, the shared one
+   * is returned.
    */
   logOf(storage: StorageType, topic: string, model?: StorageModel): LogId
   /**
-   * Appends a batch. `done` is called exactly once, never before `append` returns. Records with a sequence that the log remembers for the same publisher are
-   * not appended again, and count as appended once the first one is (D14). So do records of an earlier epoch than the log has heard of.
+   * `done` is called exactly once, never before `append` returns. A record that repeats a publisher's unreleased sequence is
+   * deduplicated and counts as appended once the original is (D14). So does a record from a stale epoch.
    */
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void
-  /** Stores nothing more of what waits for the leaders of logs: its publishers have been sent to other nodes, where they go on, and it must not come after what they publish there. */
+  /** Drops the appends that wait for a leader. Their publishers have failed over, and these records must not follow their newer ones. */
   abandonAppends(): void
   /**
-   * Forgets a publisher's sequence in `log`, or in whichever logs know it. Resolves once that is committed. False when no log knew it. `epoch`: of the connection, if records
-   * say theirs; what an earlier one lets go of late stays.
+   * Releases a publisher's sequence in `log`, or in all logs if undefined. Resolves on commit; false if no log had it. A late release
+   * from an earlier connection `epoch` is ignored.
    */
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean>
   /** Forgets all sequences of publishers whose sessions have ended. */
   forget(publishers: readonly number[]): Promise<void>
   /** Sequences that the logs remember for a publisher, not yet released. */
   unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]>
-  /** The broker's end of the tail. One for each client. */
+  /** Attaches the sink for live records, once per client. */
   attach(sink: TailSink): void
   /**
-   * Adds an interest; resolves when every publish that begins from now on is delivered, also to logs that are created later. The positions are those of each log it concerns now.
-   * Counted: register twice, deregister twice. When it rejects, nothing was added.
+   * Registers interest in a filter. Once it resolves, every new publish is delivered, including those to future logs. Returns the
+   * start position in each relevant log. Registrations are reference-counted; a rejected call adds none.
    */
   register(filter: string): Promise<readonly LogPosition[]>
   deregister(filter: string): void
   read(request: ReadRequest): Promise<ReadResult>
-  /** The records of a topic with this key, in order of position. Costs what matches, and what was appended last: that is looked through. */
+  /** Returns records in position order. Cost is proportional to the matches plus a scan of the most recent records. */
   readKey(request: KeyReadRequest): Promise<ReadResult>
-  /** The records at exactly these positions (ascending), whatever their topics: for what is in flight. Those that are gone are left out. */
+  /** Fetches records by ascending positions, for redelivery. Deleted ones are omitted. */
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]>
   /**
-   * Where to begin to read in order to miss no record appended at or after `timeMs` (ms since 1970). Up to a tenth of a second of earlier records may
-   * come first: stored ones have a time only together with their neighbours. The end of the log when all records are older.
+   * A position at or before every record appended since `timeMs`, or the log's end if there is none. The time index is coarse, so up
+   * to 100 ms of earlier records may come first.
    */
   positionAt(log: LogId, timeMs: number): Promise<Position>
   /** First position kept and end of a log. */
   extent(log: LogId): { readonly first: Position; readonly end: Position }
-  /** Resolves when the retained values of all records of `log` before `position` are in meta; of a log that has lost its leader, when all that were acknowledged are. */
+  /**
+   * Resolves once meta holds the retained values of all records before `position`. If the log has lost its leader, only acknowledged
+   * records are awaited.
+   */
   retainedUpTo(log: LogId, position: Position): Promise<void>
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The replicated key-value store of the cluster, for its own metadata. Linearizable, with a history that can be watched.
 //
-// Every transaction that changes something takes the next revision: revisions are dense, from 1, and equal on all replicas. Whoever holds a
-// key as a lock must show the revision of his claim to what he guards, and that must refuse lower ones: no lease tells him in time
-// that he has lost it (R31).
+// Each modifying transaction takes the next revision; revisions are dense, start at 1 and agree on all replicas. A lock holder must
+// use its revision as a fencing token, because no lease can notify it in time that the lock is lost.
 //
 // Rejections: notLeader, proposalDropped, unreachable, notReady and stopping (nothing was done), outcomeUnknown (perhaps done), invalid, tooLarge,
 // and sessionExpired. Expected outcomes are values.
@@ -11,7 +10,7 @@
 /** 0: before the first change. */
 export type KvRevision = number
 
-/** Bounds of what a client may ask for. More is rejected with `tooLarge`. */
+/** Request limits. Exceeding one rejects with `tooLarge`. */
 export const KV_LIMITS = Object.freeze({
   keyBytesMax: 4096,
   valueBytesMax: 1 << 18,
@@ -20,7 +19,7 @@ export const KV_LIMITS = Object.freeze({
   transactionBytesMax: 1 << 19,
   /** In one branch. */
   deleteSpansMax: 8,
-  /** What a transaction may replace, delete and return, and the pairs that one delete of a range may find. */
+  /** Limits on the bytes that a transaction replaces, deletes or returns, and on the pairs per range delete. */
   affectedBytesMax: 1 << 20,
   affectedPairsMax: 1000,
   rangePairsMax: 1000,
@@ -36,7 +35,7 @@ export interface KvItem {
   readonly version: number
 }
 
-/** All keys from `gte` on, below `lt`; to the last key when that is undefined. */
+/** The range [gte, lt), unbounded if `lt` is undefined. */
 export interface KvSpan {
   readonly gte: Buffer
   readonly lt: Buffer | undefined
@@ -59,7 +58,7 @@ export type KvActionResult =
   | { readonly kind: 'put' }
   | { readonly kind: 'delete'; readonly deleted: number }
 
-/** `success` is done when all compares are true, else `failure`: all of it at one revision, or nothing. No key is written twice in one branch. */
+/** Runs `success` if all compares hold, otherwise `failure`, atomically at one revision. A branch must not write a key twice. */
 export interface KvTransaction {
   readonly compares: readonly KvCompare[]
   readonly success: readonly KvAction[]
@@ -68,19 +67,19 @@ export interface KvTransaction {
 
 export interface KvTransactionReply {
   readonly succeeded: boolean
-  /** That of the change, or the latest when nothing was changed. */
+  /** The revision of the change, or the current one if nothing changed. */
   readonly revision: KvRevision
   readonly results: readonly KvActionResult[]
 }
 
-/** Names a write, so that making it again does not do it again (R54): the session, and a number that the client counts up from 1. */
+/** Makes a write idempotent: a session id and a sequence number that the client counts from 1. */
 export interface KvAttempt {
   readonly session: number
-  /** At most SESSION_WINDOW above the lowest that has no answer yet. */
+  /** At most SESSION_WINDOW above the lowest unacknowledged sequence. */
   readonly sequence: number
 }
 
-/** Writes of one session that may be without an answer at the same time. */
+/** Maximum in-flight writes per session. */
 export const SESSION_WINDOW = 32
 
 export interface KvCallOptions {
@@ -89,7 +88,7 @@ export interface KvCallOptions {
 }
 
 export interface KvReadOptions extends KvCallOptions {
-  /** 'linearizable' (default): sees all that was done before the call. 'stale': what the asked node has; may be anything it had before. */
+  /** 'linearizable' (default) sees all writes completed before the call. 'stale' reads the local replica, which may lag arbitrarily. */
   readonly consistency?: 'linearizable' | 'stale'
 }
 
@@ -98,7 +97,7 @@ export interface KvWriteOptions extends KvCallOptions {
 }
 
 export interface KvGetReply {
-  /** As of which `item` was read. */
+  /** The revision at which `item` was read. */
   readonly revision: KvRevision
   readonly item: KvItem | undefined
 }
@@ -111,7 +110,7 @@ export interface KvRangeRequest extends KvSpan {
 }
 
 export interface KvRangeReply {
-  /** The page is one consistent view, taken at this revision or later: a watch from the next one on misses nothing of it. */
+  /** The page is a snapshot at this revision or later, so a watch from `revision + 1` misses nothing. */
   readonly revision: KvRevision
   /** In the order of keys. */
   readonly items: readonly KvItem[]
@@ -120,7 +119,7 @@ export interface KvRangeReply {
 }
 
 export interface KvWatchRequest extends KvSpan {
-  /** The first revision to tell of; one that is not there yet is waited for. Undefined: what comes after the call. */
+  /** The first revision to report, which may be in the future. By default, only changes after the call. */
   readonly fromRevision?: KvRevision
   readonly previousValues?: boolean
 }
@@ -129,22 +128,22 @@ export interface KvEvent {
   readonly kind: 'put' | 'delete'
   /** After the event. For a delete: the key as it was removed, with an empty value, and the revision of the delete. */
   readonly item: KvItem
-  /** As it was before. Undefined when there was none, or it was not asked for. */
+  /** Undefined for a new key, or unless `previousValues` is set. */
   readonly previous: KvItem | undefined
 }
 
 /**
- * 'events': all that one revision did to the span, in the order of the transaction. 'progress': everything up to the revision has been told.
- * After either, a watch from `revision + 1` goes on without a gap on any node. 'compacted': what was asked for is no longer kept; the watch is over.
+ * 'events': one revision's changes to the span, in transaction order. 'progress': everything up to the revision was reported. After
+ * either, a watch can resume from `revision + 1` on any node. 'compacted': the requested history is gone and the watch ends.
  */
 export type KvWatchMessage =
   | { readonly kind: 'events'; readonly revision: KvRevision; readonly events: readonly KvEvent[] }
   | { readonly kind: 'progress'; readonly revision: KvRevision }
   | { readonly kind: 'compacted'; readonly firstRevision: KvRevision }
 
-/** Served by the node that was asked from what it has applied. Begins with 'progress'. Nothing is read ahead of the reader. */
+/** A pull-based stream of one node's applied changes. The first message is 'progress'. */
 export interface KvWatch extends AsyncIterable<KvWatchMessage> {
-  /** Undefined when the watch is over. Rejects with unreachable when its node is gone, or stopping: go on at another. One call at a time. */
+  /** Undefined at the end. After unreachable or stopping, resume on another node. One call at a time. */
   next(): Promise<KvWatchMessage | undefined>
   close(): void
 }
@@ -158,12 +157,12 @@ export interface KvClient {
   range(request: KvRangeRequest, options?: KvReadOptions): Promise<KvRangeReply>
   put(key: Buffer, value: Buffer, options?: KvWriteOptions): Promise<{ readonly revision: KvRevision }>
   delete(key: Buffer, options?: KvWriteOptions): Promise<{ readonly revision: KvRevision; readonly deleted: number }>
-  /** All of it or, above the limits, nothing: `tooLarge`. */
+  /** Atomic. Above the limits, rejects with `tooLarge` and deletes nothing. */
   deleteSpan(span: KvSpan, options?: KvWriteOptions): Promise<{ readonly revision: KvRevision; readonly deleted: number }>
   /** Sets the value, or deletes with undefined, if the key has this revision (0: does not exist). */
   compareAndSet(key: Buffer, expected: KvRevision, value: Buffer | undefined, options?: KvWriteOptions): Promise<KvCompareAndSetReply>
   transaction(transaction: KvTransaction, options?: KvWriteOptions): Promise<KvTransactionReply>
   watch(request: KvWatchRequest): KvWatch
-  /** Resolves with the number of a new session. It ends when it is not used for an hour, or when too many others are. */
+  /** Returns a new session id. Sessions expire after an idle hour, or are evicted when there are too many. */
   openSession(options?: KvCallOptions): Promise<number>
 }

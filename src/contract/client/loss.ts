@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// How many records a reader does not get because they were removed before it came for them.
+// Counts the records that retention deleted before a consumer read them.
 export interface Loss {
   readonly records: number
-  /** False when it may be fewer: of what was removed long ago it is not known what matched. */
+  /** False if `records` is an upper bound, because the topics of long-deleted records are unknown. */
   readonly isExact: boolean
 }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages for those who operate the brokers: published and looked at without a session.
+// Publishing and reading messages without a session, for the admin API.
 
-/** What MQTT 5 passes on with a message. */
+/** The MQTT 5 properties that are forwarded to subscribers. */
 export interface MessageProperties {
-  /** The payload is text. */
+  /** Payload Format Indicator: the payload is UTF-8. */
   readonly isText?: boolean | undefined
   readonly contentType?: string | undefined
   readonly responseTopic?: string | undefined
@@ -24,9 +24,9 @@ export interface NewMessage {
 export interface StoredMessage {
   readonly topic: string
   readonly log: number
-  /** In a topic that has partitions. */
+  /** Set for partitioned topics. */
   readonly partition?: number
-  /** Rises within a topic, with gaps. */
+  /** Increases within a topic, with gaps. */
   readonly offset: number
   readonly storedMs: number
   /** 0 for none. */
@@ -39,7 +39,7 @@ export interface StoredMessage {
   readonly propertiesTruncated?: true
 }
 
-/** A stored message of which `payload` may be only the beginning. */
+/** A stored message whose `payload` may be truncated. */
 export interface MessageExcerpt extends StoredMessage {
   readonly payloadBytes: number
 }
@@ -48,7 +48,6 @@ export interface MessageExcerpt extends StoredMessage {
 export const PAGE_BYTES_MAX = 16 * 1024 * 1024
 
 export type ReadStart =
-  /** The last ones there are. */
   | { readonly kind: 'newest' }
   | { readonly kind: 'earliest' }
   | { readonly kind: 'offset'; readonly offset: number }
@@ -59,13 +58,13 @@ export type ReadStart =
 export interface MessagePage {
   /** In the order in which they were stored. */
   readonly messages: readonly MessageExcerpt[]
-  /** Goes on behind these, also when nothing more is there yet. */
+  /** Cursor after these messages, valid even at the end of the log. */
   readonly next: string
 }
 
 export interface MessageClient {
-  /** Resolves when a message of QoS 1 or 2 is stored, as for a client that gets its acknowledgement. Rejects with invalid for a topic that is none, and with quotaExceeded. */
+  /** For QoS 1 and 2, resolves once the message is stored. Rejects with invalid for a malformed topic, or with quotaExceeded. */
   publish(message: NewMessage): Promise<void>
-  /** Stored messages whose topics match. Rejects with invalid for a cursor that is none. */
+  /** Reads stored messages that match `filter`. Rejects with invalid for a malformed cursor. */
   read(filter: string, start: ReadStart, limit: number, payloadBytesMax: number): Promise<MessagePage>
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Members and leaders of the Raft groups of the cluster, as one node knows and changes them.
+// Inspects and changes the membership and leadership of Raft groups through one node.
 import type { NodeId } from '#base/port/peer-transport'
 
 export interface MetaGroupStatus {
@@ -12,21 +12,21 @@ export interface MetaGroupStatus {
   readonly applied: number
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
-  /** Of a log, which follows the members of the metadata by itself: so many of them are to vote in it. 0 for a group that is changed by an operator. */
+  /** Target voter count of a log, whose membership is managed automatically. 0 for operator-managed groups. */
   readonly votesMax: number
-  /** Of a log: members that have its newest records only. */
+  /** Log members that hold only recent records. */
   readonly partial: readonly NodeId[]
 }
 
-/** A new node becomes a learner first, and a voter when it has caught up (R34). */
+/** A new node starts as a learner and is promoted once it has caught up. */
 export type MemberChange = 'addLearner' | 'promote' | 'remove'
 
-/** A node that is in the cluster, or was. */
+/** A current or former cluster member. */
 export interface MetaMember {
   readonly node: NodeId
   /** 'host:port' at which the others reach it; '' when none is stored. */
   readonly address: string
-  /** The highest cluster version that its program has announced (R55); 0 when it has never served as a member. */
+  /** The highest cluster version that the node has announced; 0 if it has never served. */
   readonly programVersion: number
 }
 
@@ -46,30 +46,33 @@ export interface MetaMembers {
   readonly members: readonly MetaMember[]
 }
 
-/** Of a node in the cluster. 'removed': it has served as a member, and is in no group any more. 'stranger': it has never served, and is in no group. */
+/** A node outside all groups is 'removed' if it once served as a member, otherwise a 'stranger'. */
 export type Standing = 'member' | 'removed' | 'stranger'
 
-/** Rejections of changes: notLeader, conflict (another change is under way), invalid, notFound (no such group), outcomeUnknown. */
+/** Changes reject with notLeader, conflict (another change is in progress), invalid, notFound (no such group) or outcomeUnknown. */
 export interface MetaAdminClient {
   status(): Promise<readonly MetaGroupStatus[]>
-  /** The same for all these nodes, at once. Resolves when the change is committed and in effect. Only on the leader of the group. */
+  /** Applies one change to all `nodes` at once. Leader only. Resolves when committed and in effect. */
   changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void>
-  /** Only on the leader of the group. Resolves when it leads no more. */
+  /** Leader only. Resolves once this node has stepped down. */
   transferLeadership(group: number, to: NodeId): Promise<void>
-  /** As the node that is asked has applied it: answered also while the cluster has no majority. */
+  /** Reads local state, so it works without a quorum. */
   members(): Promise<MetaMembers>
-  /** What must be the same on all nodes, as the one that is asked has it: 'engine.stripes' is 4. */
+  /** This node's group and stripe counts, by configuration key. */
   numbers(): Promise<ReadonlyMap<string, number>>
-  /** As a majority confirms after the call; rejects without one. */
+  /** Linearizable: rejects without a quorum. */
   standing(node: NodeId): Promise<Standing>
-  /** Gives a log up that lacks the majority of its voters for ever, on all nodes, with its messages. On any node; resolves when it is committed. Rejects with invalid for a group that can't be given up. */
+  /**
+   * Drops a log that has permanently lost its quorum, with its messages, on all nodes. Rejects with invalid for a group that cannot be
+   * dropped. This and the following calls work on any node and resolve on commit.
+   */
   dropLog(group: number): Promise<void>
-  /** Where a node is reached, for all others. On any node; resolves when it is committed. Rejects with invalid for what is no address. */
+  /** Sets a node's peer address. Rejects with invalid if it is malformed. */
   setAddress(node: NodeId, address: string): Promise<void>
-  /** Lets in a node without data that is reached at this address, and gives it its id. It becomes a member within moments. On any node. */
+  /** Assigns an id to a broker-only node, which becomes a member shortly afterwards. */
   admitBroker(address: string): Promise<NodeId>
-  /** The votes of a node in the logs, and what it leads, go to others; or it takes part again. On any node; resolves when it is committed. */
+  /** Moves a node's log votes and leaderships to other nodes, or makes it eligible again. */
   drain(node: NodeId, isDrained: boolean): Promise<void>
-  /** The node has left all groups. On any node; resolves when it is committed. */
+  /** Call after the node has left all groups. */
   removeAddress(node: NodeId): Promise<void>
 }

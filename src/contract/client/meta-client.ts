@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the meta service offers. Every write is committed before its promise resolves; reads are linearizable.
-// Rejections: notLeader, proposalDropped, outcomeUnknown, stopping. Expected outcomes are values.
+// The meta service's interface to brokers and engines. Writes resolve once committed; reads are linearizable. Calls reject with
+// notLeader, proposalDropped, outcomeUnknown or stopping. Expected outcomes are values.
 
 import type { BrokerIdentity, Cursor, ExpirySeconds, Session, SessionKey, SessionUser, Subscription, Will } from '../record/session.ts'
 import type { CataloguedLog, LogCatalogue, LogCreation } from './cluster/log-catalogue.ts'
@@ -13,15 +13,15 @@ export interface OpenSessionRequest extends SessionKey {
   readonly cleanStart: boolean
   readonly expirySeconds: ExpirySeconds
   readonly will: Will | undefined
-  /** Now, by the caller's clock: decides whether the old session has expired. */
+  /** The caller's time, which decides whether the existing session has expired. */
   readonly nowMs: number
 }
 
-/** For whom a session is opened. */
+/** The user on whose behalf a session is opened. */
 export interface SessionClaim {
-  /** Whose it is to be; undefined for a client that is no user. */
+  /** Undefined for an anonymous client. */
   readonly user: SessionUser | undefined
-  /** Name of another user whose session may be taken; undefined for none. */
+  /** Another user whose session may be taken over. */
   readonly insteadOf: string | undefined
 }
 
@@ -32,11 +32,14 @@ export interface ForeignSession {
 
 export interface OpenedSession {
   readonly session: Session
-  /** The state of an earlier connection goes on. */
+  /** Session Present: existing state was resumed. */
   readonly present: boolean
-  /** The session as it was before, when there was one: its owner has lost it. A will that is due by that is `owed` by the new one, if it was opened for a client. */
+  /**
+   * The session before the takeover, if any. When opening for a client, a will message that the takeover triggers moves to the new
+   * session's `owed`.
+   */
   readonly previous: Session | undefined
-  /** No answer came, and the session was found as the opening had left it: `previous` is not known. */
+  /** The response was lost and the result was recovered by reading the session, so `previous` is unknown. */
   readonly isRecovered?: boolean
   /** Empty unless `present`. */
   readonly subscriptions: readonly Subscription[]
@@ -44,12 +47,11 @@ export interface OpenedSession {
 }
 
 /**
- * Asks the broker of another node that has lost a session to give it up: `session` is the new one, `previous` the one it believes to serve. What it saves before this resolves
- * is found by the new owner, what it saves later is refused.
+ * Asks the previous owner on another node to release a session after a takeover. State that it saves before this resolves reaches the
+ * new owner; later saves are fenced.
  */
 export type Displace = (previous: Session, session: Session) => Promise<void>
 
-/** A session with what it has subscribed to, and how far it has got. */
 export interface StoredSession {
   readonly session: Session
   readonly subscriptions: readonly Subscription[]
@@ -62,9 +64,9 @@ export type SessionWrite = { readonly kind: 'done' } | { readonly kind: 'fenced'
 export interface CloseSessionRequest extends SessionKey {
   readonly epoch: number
   readonly nowMs: number
-  /** May be changed by the client's farewell. 0 ends the session now. */
+  /** DISCONNECT may override the interval. 0 ends the session now. */
   readonly expirySeconds: ExpirySeconds
-  /** Whether the will stays due: it is kept with the session until it is taken. */
+  /** Keeps the will message with the session until `takeWill`. */
   readonly keepWill: boolean
 }
 
@@ -80,16 +82,16 @@ export interface RetainedMessage {
   readonly payload: Buffer
 }
 
-/** A retained message with the place of its record: the same message is not delivered again when it comes along live. */
+/** A retained message with its log position, which prevents a duplicate live delivery. */
 export interface RetainedValue extends RetainedMessage {
   readonly log: number
   readonly position: number
 }
 
 export interface RetainedPage {
-  /** By topic, expired ones left out. Empty only when it is the last page. */
+  /** Sorted by topic, without expired messages. Only the last page can be empty. */
   readonly values: readonly RetainedValue[]
-  /** False says only that there may be more. */
+  /** False does not guarantee that more follow. */
   readonly isLast: boolean
 }
 
@@ -97,8 +99,8 @@ export interface RetainedPage {
 export type RetainedReader = (after: string | undefined, count: number, nowMs: number) => Promise<RetainedPage>
 
 /**
- * A write to the retained view. `message: undefined` removes it. Of one log the higher position wins (D10). A topic can be moved from one log to another: what comes from another log wins, unless it
- * is repeated after a restart and was appended earlier than what is there.
+ * Sets a retained message, or deletes it if `message` is undefined. Within a log, the higher position wins (D10). Topics can move
+ * between logs, so a write from another log wins unless it is a replay older than the stored value.
  */
 export interface RetainedWrite {
   readonly topic: string
@@ -106,7 +108,7 @@ export interface RetainedWrite {
   readonly position: number
   /** Append time of the record, ms since 1970. */
   readonly appendTimeMs: number
-  /** It may have been written before: its log begins again at a watermark. */
+  /** The write is replayed from the log's watermark and may already have been applied. */
   readonly isRepeated: boolean
   readonly message: RetainedMessage | undefined
 }
@@ -114,48 +116,51 @@ export interface RetainedWrite {
 export interface MetaClient {
   readonly delayed: DelayedClient
   readonly exclusive: ExclusiveClient
-  /** Registers this life of the node; its boot epoch is higher than any before. */
+  /** Registers a new incarnation of the node, with a higher boot epoch. */
   registerNode(node: number, nowMs: number): Promise<BrokerIdentity>
-  /** Opens a session, taking it over when it is open elsewhere: one compare-and-set (Q9). `displace` is called when another node had it. */
+  /** Opens or takes over a session in one compare-and-set. Calls `displace` if another node owned it. */
   openSession(request: OpenSessionRequest, displace?: Displace): Promise<OpenedSession>
-  /** The same for a client: nobody gets the session of another user, or ends it. */
+  /** Like `openSession`, but leaves another user's session untouched. */
   openOwnSession(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession>
   closeSession(request: CloseSessionRequest): Promise<SessionWrite>
-  /** Removes the will, or the one that is owed, and returns it, once: whoever gets it publishes it. Undefined when it was cancelled, taken or replaced, so also when a call with an unknown outcome is repeated. */
+  /**
+   * Removes and returns the current or owed will message, at most once; the caller publishes it. Undefined if it was cancelled,
+   * replaced or already taken, including by an earlier attempt with an unknown outcome.
+   */
   takeWill(key: SessionKey, uid: number, epoch: number): Promise<Will | undefined>
-  /** Removes the session with all it has, unless it was opened since. */
+  /** Deletes the session and its state, unless it has been reopened. */
   endSession(key: SessionKey, uid: number, epoch: number): Promise<SessionWrite>
   subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite>
   unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Promise<SessionWrite>
   /**
-   * Saves cursors of many sessions. Resolves with the uids of those that were not saved, as a higher epoch has claimed or saved them: somebody else has the session.
-   * Saves are committed in the order of the calls, so none waits for a leader: the caller tries again, with the cursors as they are by then.
-   * Not for a session that began with an expiry of 0: nothing is removed when such a one ends.
+   * Saves cursors in bulk and returns the uids that a higher epoch has fenced. Saves commit in call order and never wait for a leader;
+   * the caller retries with current cursors. Not for sessions created with expiry 0, whose cursors would never be deleted.
    */
   saveCursors(
     saves: readonly { readonly uid: number; readonly epoch: number; readonly cursors: readonly Cursor[] }[],
   ): Promise<readonly number[]>
-  /** Undefined when there is none. */
   findSession(key: SessionKey): Promise<StoredSession | undefined>
-  /** Sessions with stored subscriptions that begin with `$share/`, and no others of theirs, in pages by key; empty only at the end. Goes through all subscriptions: for start-up. */
+  /**
+   * Pages through sessions with shared subscriptions, returning only those subscriptions. Empty only at the end. A full scan, meant
+   * for startup.
+   */
   sharedMembers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]>
-  /** Sessions with stored subscriptions, with all of them and their cursors, in pages by key; empty only at the end. Goes through everything: for when the disk runs short of room. */
+  /** Pages through sessions with their subscriptions and cursors. Empty only at the end. A full scan, meant for reclaiming disk space. */
   subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]>
   /** All sessions, and shared groups under SHARE_TENANT, in pages by key; for start-up and expiry. */
   sessions(after: SessionKey | undefined, count: number): Promise<readonly Session[]>
   /** Stores retained values, in order. */
   retain(writes: readonly RetainedWrite[]): Promise<void>
-  /** Retained messages that match a filter, expired ones left out, in pages by topic: at most `count`, fewer when they are large, none only at the end. */
+  /** A page of unexpired retained messages that match `filter`, by topic. Large messages shorten it; it is empty only at the end. */
   retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]>
-  /** For one who reads many pages: they have all that was committed before this call, and no other node is asked for them. */
+  /** A reader that pages locally and sees everything committed before this call. */
   retainedReader(filter: string): Promise<RetainedReader>
   retainedCount(): number
-  /** What they take, in bytes. */
   retainedBytes(): number
-  /** Enters an independent log into the catalogue. Repeating it changes nothing. */
+  /** Adds an independent log to the catalogue. Idempotent. */
   createLog(log: CataloguedLog): Promise<LogCreation>
-  /** Strikes it out for good: its id is never given again, and its data may go. Repeating it changes nothing. */
+  /** Removes a log permanently: its id is never reused and its data may be deleted. Idempotent. */
   removeLog(log: CataloguedLog): Promise<void>
-  /** The independent logs there are, by id. */
+  /** All independent logs, sorted by id. */
   logs(): Promise<LogCatalogue>
 }

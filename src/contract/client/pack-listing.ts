@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A whole listing of an archive, which gives one page at a time.
+// Iterates over an archive's paged listing.
 import type { PackStore, StoredObject } from './pack-store.ts'
 
 /** All objects whose names begin with `prefix`, ascending. Throws as `PackStore.list` rejects. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Archives: places outside of the cluster that keep older records. An archive holds objects that never change, and decides nothing: which of them count is decided in Raft.
+// Archives: external stores of immutable objects that hold older records. The Raft state, not the archive, decides which objects are
+// live.
 
 export interface ByteRange {
   readonly offset: number
@@ -12,17 +13,18 @@ export interface StoredObject {
 }
 
 /**
- * Names have up to 255 characters of `a-z 0-9 . _ -` in parts that '/' separates; a name is never used for other bytes. Every call ends within a bounded time, and rejects with a
- * PlatformError only: `unreachable` when time may mend it, `configInvalid` when an operator has to (login, rights, no such bucket). Its message names the archive, and holds no secret.
+ * An object store. Names have up to 255 characters of `a-z 0-9 . _ -` in '/'-separated parts and are never reused for other content.
+ * Calls are time-limited and reject only with PlatformError: `unreachable` if transient, `configInvalid` if an operator must fix
+ * credentials, permissions or the bucket. Messages name the archive and contain no secrets.
  */
 export interface PackStore {
-  /** Durable, whole and readable when it resolves. After a rejection the object may be there or not, or come later, but never in part. To repeat the call does no harm. */
+  /** Atomic and idempotent. On success the object is durable and readable. After a rejection it may exist or appear later. */
   put(name: string, parts: readonly Buffer[]): Promise<void>
   /** One buffer for each range, of exactly its length. Rejects with notFound when there is no such object, and with dataDamaged when it ends before a range does. */
   read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]>
-  /** Some of the objects whose names begin with `prefix` and come after `after`, ascending by bytes; none only when there are no more. May lag behind `put` and `remove`. */
+  /** One page of objects with `prefix` after `after`, in byte order; empty only at the end. May lag behind `put` and `remove`. */
   list(prefix: string, after?: string): Promise<readonly StoredObject[]>
-  /** Names of which there is no object are no mistake. */
+  /** Missing objects are ignored. */
   remove(names: readonly string[]): Promise<void>
 }
 
@@ -30,18 +32,18 @@ export interface PackStore {
 export interface Archive {
   readonly name: string
   readonly store: PackStore
-  /** A pack is made when so many bytes of records wait for it, or the oldest has waited so long. */
+  /** A pack is written when the unarchived records reach this size or `packAgeMs`. */
   readonly packBytes: number
   readonly packAgeMs: number
-  /** Of topics that have none of their own; Infinity for no limit. */
+  /** Default retention for topics without their own; Infinity for no limit. */
   readonly maxAgeMs: number
-  /** Objects that nothing refers to any more stay so long: readers on other nodes may be in the middle of them. */
+  /** Grace period for unreferenced objects, which other nodes may still be reading. */
   readonly deleteAfterMs: number
   /** Time between two snapshots of the metadata; Infinity for none. */
   readonly snapshotIntervalMs: number
 }
 
-/** The archives that the configuration of a node names now. A reload may change them. */
+/** The currently configured archives. A reload may change them. */
 export interface Archives {
   get(name: string): Archive | undefined
   all(): readonly Archive[]

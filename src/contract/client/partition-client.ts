@@ -1,105 +1,108 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs that are partitions of a topic, and what else is asked by those who address a log by itself, as Kafka's clients do. They append to it and read it through the EngineClient.
+// Manages partition logs for protocols that address logs directly, such as Kafka. Appends and reads go through EngineClient.
 import type { Sliced } from '#base/pace/slicer'
 import type { RecordBatch } from '../record/record-batch.ts'
 import type { LogId, PartitionName, Position } from './engine-client.ts'
 
-/** How much of a partition is kept. Neither the limits of the node nor those of `[[topic]]` tables apply. */
+/** A partition's retention, which replaces the node's and `[[topic]]` limits. */
 export interface PartitionKeeping {
   /** 0 for no limit. */
   readonly maxAgeMs: number
   /** 0 for no limit. */
   readonly maxBytes: number
-  /** There when only the latest message of each key has to be kept. */
+  /** Set for compacted topics. */
   readonly compaction?: Compaction | undefined
 }
 
 export interface Compaction {
-  /** Younger messages stay. */
+  /** Minimum age before a message may be compacted. */
   readonly lagMinMs: number
-  /** A log is compacted when a message that has come since the last time is older than this, however little has come. No limit by default. */
+  /** Forces compaction once an uncompacted message reaches this age. No limit by default. */
   readonly lagMaxMs?: number
-  /** A tombstone, a message without a value, says that its key is gone. It stays so long after the messages before it have gone. */
+  /** How long a tombstone is kept after the earlier messages with its key were removed. */
   readonly tombstoneMs: number
-  /** A log is compacted when at least this part of its bytes has come since the last time; from 0 to 1. */
+  /** Fraction of uncompacted bytes, from 0 to 1, that triggers compaction. */
   readonly dirtyRatioMin: number
 }
 
-/** Which nodes have a log, as this node knows. */
+/** This node's view of a log's leader and replicas. */
 export interface LogPlace {
   /** Undefined while none is known. */
   readonly leader: number | undefined
-  /** Those that vote. */
+  /** Voters only. */
   readonly replicas: readonly number[]
 }
 
-/** The last packed record that a producer with an id has appended to a log. */
+/** An idempotent producer's last append to a log. */
 export interface LastProduced {
   readonly producer: number
   readonly epoch: number
-  /** Of the last message in it. */
+  /** Sequence number of the last message. */
   readonly sequence: number
   readonly appendTimeMs: number
 }
 
-/** The key of a message, `bytes[start, end)`. Holds only during the call that it is given to. */
+/** A message key, `bytes[start, end)`. Valid only during the callback. */
 export interface MessageKey {
   readonly bytes: Buffer
   readonly start: number
   readonly end: number
 }
 
-/** Whether a message stays. `delta` is its distance to the position of its packed record; `key` is undefined for none. */
+/** Whether compaction keeps a message. `delta` is its offset within the packed record. */
 export type KeepsMessage = (delta: number, key: MessageKey | undefined, isTombstone: boolean) => boolean
 
-/** What is left of a packed record: all of it, nothing, or a payload with some of its messages, each at its own position. */
+/** A packed record after compaction. Surviving messages keep their positions. */
 export type Remainder = 'all' | 'none' | { readonly payload: Buffer; readonly newestMs: number }
 
 /** The messages of a packed record at positions in [from, to), in batches small enough to deliver without a pause. */
 export interface Unpacked {
   readonly from: Position
   readonly to: Position
-  /** They have the base position, time and term of the packed record. */
+  /** Each batch has the packed record's base position, time and term. */
   readonly batches: readonly RecordBatch[]
 }
 
-/** The messages of a packed record, as the logs have to know them. The protocol whose format it is says so. */
+/** A codec for packed records, supplied by the protocol that owns the format. */
 export interface PackedFormat {
   /**
    * Unpacks a range that includes `position` from a batch that is one packed record: the whole record, unless it is unusually large. Unreadable messages are
    * left out, counted and logged.
    */
   unpack(log: LogId, batch: RecordBatch, position: Position): Sliced<Unpacked>
-  /** Asks `keeps` about each message in the payload of a packed record, in order. Of a payload that can't be read, all is left. */
+  /** Filters a payload's messages through `keeps`, in order. An unreadable payload is kept whole. */
   thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder>
 }
 
 export interface PartitionClient {
-  /** Undefined while this node knows no log of the partition: nothing was appended to it yet. */
+  /** Undefined until this node knows the log, which is created on the first append. */
   find(partition: PartitionName): LogId | undefined
   /**
-   * Resolves with the log of the partition when this node can append to it; makes it when there is none. `replicas`: 1, 3 or 5, undefined for the usual number. Rejects with
-   * a code that may be retried.
+   * Creates the log if necessary and resolves once this node can append. `replicas` is 1, 3, 5 or undefined for the default.
+   * Rejections are retriable.
    */
   create(partition: PartitionName, replicas: number | undefined): Promise<LogId>
-  /** Removes the log of the partition with all that is in it, on all nodes. Does nothing when there is none. */
+  /** Deletes the partition's log on all nodes. Idempotent. */
   remove(partition: PartitionName): Promise<void>
-  /** Asked in each round of retention. Of a partition for which it answers undefined, and of all before this is called, everything is kept. */
+  /** Sets the lookup that each retention pass uses. Without one, or if it returns undefined, everything is kept. */
   keepBy(keeping: (partition: PartitionName) => PartitionKeeping | undefined): void
-  /** Of any log that is stored. */
+  /** Works for any durable log. */
   placeOf(log: LogId): LogPlace
-  /** About how many bytes a log that is a partition takes on the disk of this node. */
+  /** Approximate size of a partition on this node's disk. */
   bytesOf(log: LogId): number
-  /** One for each producer that the log remembers, as this node knows. */
+  /** The producer state of the local replica. */
   producersOf(log: LogId): readonly LastProduced[]
-  /** Resolves when this node knows all logs that there were at the call, and has all that was committed to these `logs` before. Rejects with notReady when it can't tell within a few seconds. */
+  /**
+   * A read barrier: resolves once this node knows all existing logs and has everything committed to `logs` before the call. Rejects
+   * with notReady after a few seconds.
+   */
   catchUp(logs: readonly LogId[]): Promise<void>
-  /** `grown` is called, synchronously, whenever a log that is stored has got records or was removed. Once. */
+  /** Registers the single listener, which is called synchronously when a durable log grows or is removed. */
   follow(grown: (log: LogId) => void): void
-  /** Gives up the records of a partition before `position`, which is not past its end, on all replicas. Resolves when that is committed and holds here. */
+  /** Deletes the records before `position`, at most the log's end, on all replicas. Resolves once applied locally. */
   trim(log: LogId, position: Position): Promise<void>
   /** First position of the first packed record whose `newestMs` is not before `timeMs`; undefined when there is none. For Infinity, of the first one with the highest `newestMs`. */
   packedAt(log: LogId, timeMs: number): Promise<Position | undefined>
-  /** Position after the last record that is kept and whose topic matches, exactly; undefined when there is none. Cheap when it is asked again. */
+  /** The position after the last stored record that matches `filter`, or undefined. Repeated calls are cheap. */
   endOfMatching(log: LogId, filter: string): Promise<Position | undefined>
 }

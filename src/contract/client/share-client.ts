@@ -1,51 +1,50 @@
 // SPDX-License-Identifier: Apache-2.0
-// One consumer for a group of subscribers (D11): the side of the logs keeps how far the group has got, and hands each record to the broker once.
+// One log consumer per shared subscription (D11). The engine tracks the group's progress and offers each record to the broker once.
 import type { RecordBatch, RecordCursor } from '../record/record-batch.ts'
 import type { LogId, Position } from './engine-client.ts'
 import type { Loss } from './loss.ts'
 
-/** How far a group has got in one log. */
+/** A group's progress in one log. */
 export interface ShareProgress {
   readonly log: LogId
-  /** Everything before it has been handed out, or is not for the group. */
+  /** All earlier records were dispatched or do not match. */
   readonly next: Position
-  /** Handed out and not finished, ascending. */
+  /** Dispatched but unacknowledged positions, ascending. */
   readonly open: readonly Position[]
 }
 
-/** The broker's side. Called synchronously; must not keep `cursor`. */
+/** Implemented by the broker. Called synchronously; must not retain `cursor`. */
 export interface ShareSink {
-  /** How the group is called where it is told that it is held up. */
+  /** Names the group in reports of a blocked consumer. */
   readonly reader?: string
   /**
-   * Hands out a record, in order of position for each log. False for want of room: then it comes again after `resume`, and so does what
-   * follows in its log. Records of QoS 0 are offered once, as they come, and cannot be finished or handed back.
+   * Offers a record, in position order per log. Return false if there is no capacity: the log then continues from this record after
+   * `resume`. QoS 0 records are offered once and cannot be finished or requeued.
    */
   offer(log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
-  /** Bytes of records it could take now, about. */
+  /** Approximate bytes that the sink can accept now. */
   appetiteBytes(): number
-  /** `lost` of the records [from, to) were removed by retention before they could be handed out. */
+  /** Retention deleted `lost` records in [from, to) before dispatch. */
   missed(log: LogId, from: Position, to: Position, lost: Loss): void
   failed(error: unknown): void
 }
 
 export interface ShareConsumer {
-  /** The record is done with. May be called from within `offer`. */
+  /** Acknowledges a record. May be called from within `offer`. */
   finish(log: LogId, position: Position): void
-  /** The records are to be handed out again, in order, before anything new. Those that are finished are left out. */
+  /** Offers these records again, in order and before new ones. Finished records are skipped. */
   handBack(log: LogId, positions: readonly Position[]): void
-  /** There is room again. */
+  /** Signals that the sink has capacity again. */
   resume(): void
-  /** In these logs, as far as the filter concerns them; in all that it concerns when none are named. Exact: as of this moment. */
+  /** Exact current progress in the logs that the filter covers, optionally limited to `logs`. */
   progress(logs?: Iterable<LogId>): readonly ShareProgress[]
-  /** Nothing is offered any more. */
   close(): void
 }
 
 export interface ShareClient {
   /**
-   * Opens the consumer of a group on the topics that match `filter`. It begins at the end of each log, but for those in `progress`, where it goes on
-   * after the first `resume`; of logs that are created later it gets everything. Resolves when every publish that begins from now on is for the group.
+   * Opens a group's consumer. Logs in `progress` continue from there after the first `resume`, other logs start at their end, and
+   * future logs at their beginning. Once it resolves, every new publish reaches the group.
    */
   openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer>
 }

@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages that come by HTTP: POST /ingest/NAME, where NAME is a connector. The server knows the callers, the connector what to make of a request.
+// HTTP ingestion: POST /ingest/NAME. The server authenticates the caller, and the connector NAME turns the request into messages.
 import type { Caller } from './route.ts'
 
 export interface IngestRequest {
-  /** Of the connector. */
+  /** Connector name. */
   readonly name: string
-  /** What follows the name in the path, as topic levels. */
+  /** The remaining path segments, as topic levels. */
   readonly levels: readonly string[]
-  /** Undefined for somebody who is not known. */
+  /** Undefined if unauthenticated. */
   readonly caller: Caller | undefined
-  /** Undefined when the request has none of this name. */
   header(name: string): string | undefined
 }
 
 export interface Ingest {
-  /** The largest body that is taken. Called before any of it is read. Throws a PlatformError for a request that is refused whatever its body is. */
+  /** Called before the body is read. Returns the maximum body size, or throws a PlatformError to reject the request. */
   admit(request: IngestRequest): number
-  /** Resolves when all that came with it is stored. Rejects with a PlatformError; one that may be retried means that the request should come again. */
+  /** Resolves once all messages are stored. A retriable PlatformError asks the sender to retry. */
   take(request: IngestRequest, body: Buffer): Promise<void>
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes of the schema registry that Kafka clients know, below /registry. The server knows the callers, the broker the schemas.
+// Routes of the Confluent-compatible schema registry under /registry. The server authenticates; the broker implements them.
 import type { Method } from './route.ts'
 
-/** What a route does: looks; hands in a schema, which is compiled; deletes, or changes what holds for all. */
+/** 'register' covers routes that compile a submitted schema; 'administer' covers deletion and global settings. */
 export type RegistryAction = 'read' | 'register' | 'administer'
 
 export interface RegistryRequest {
@@ -29,7 +29,7 @@ export interface RegistryRoute {
   /** '/subjects/:subject' */
   readonly path: string
   readonly action: RegistryAction
-  /** Rejects with a PlatformError when the cluster can't answer now. */
+  /** Rejects with a PlatformError if the cluster is unavailable. */
   answer(request: RegistryRequest): Promise<RegistryAnswer>
 }
 

@@ -1,29 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes of the admin HTTP API as values: what a route takes and answers is written once, as schemas, by which requests are checked and the
-// OpenAPI document is made. A layer hands its routes to the server, which does what all of them need: login, roles, limits, errors, audit log.
+// Declarative routes of the admin API. A route's schemas drive both request validation and the OpenAPI document. The server adds
+// authentication, authorization, limits, error mapping and audit logging.
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { fromPathSegment } from '#base/text/path-segment'
 import { parseRfc3339 } from '#base/text/rfc3339'
 
-/** Each role may do what those before it may: look, then act on clients and messages, then change who may do what. */
+/** Each role includes the previous ones: viewers read, operators manage clients and messages, admins manage access. */
 export const ROLES = ['viewer', 'operator', 'admin'] as const
 export type Role = (typeof ROLES)[number]
 
-/** Programs can also have a key that lets them send messages to /ingest, and do nothing else. */
+/** An API key can also be restricted to /ingest. */
 export const KEY_ROLES = ['ingest', ...ROLES] as const
 export type KeyRole = (typeof KEY_ROLES)[number]
 
-/** Whether a caller with the role may do what takes the role `needed`. */
 export const hasRole = (role: KeyRole, needed: Role): boolean => role !== 'ingest' && ROLES.indexOf(role) >= ROLES.indexOf(needed)
 
-/** Who calls. */
+/** An authenticated caller. */
 export interface Caller {
   /** Name of an operator, or of an API key. */
   readonly name: string
   readonly role: KeyRole
-  /** Host it calls from. */
+  /** The caller's host. */
   readonly address: string
 }
 
@@ -32,11 +31,11 @@ export interface RouteRequest<P, Q, B> {
   readonly query: Q
   readonly body: B
   readonly caller: Caller
-  /** The caller has closed the connection: long work looks at this now and then. */
+  /** Whether the caller has disconnected. Long-running handlers should poll it. */
   readonly isAbandoned: () => boolean
 }
 
-/** A request as it came, before anything of it was checked. */
+/** A request before validation. */
 export interface RawRequest {
   readonly params: unknown
   readonly query: unknown
@@ -52,43 +51,43 @@ interface Description {
   readonly method: Method
   /** Below /api/v1: '/clients/{clientId}'. */
   readonly path: string
-  /** Heading under which the documentation shows it. */
+  /** OpenAPI tag. */
   readonly tag: string
   readonly summary: string
   /** The lowest role that may call it; 'anyone' needs no login. */
   readonly role: Role | 'anyone'
-  /** Largest body, where it is not 1 MiB. */
+  /** Overrides the default limit of 1 MiB. */
   readonly bodyBytesMax?: number
   /** A member of the body that reaches the schema unparsed, as a Buffer of valid JSON. Only this member can make a body exceed 1 MiB. */
   readonly verbatimMember?: string
-  /** It is about one node: that which answers, or another one that `?node=` names. */
+  /** The route concerns one node: the receiving one, or the one selected by `?node=`. */
   readonly isOfOneNode?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
   readonly worksWhileStarting?: boolean
-  /** What can go wrong besides what holds for all routes, each with a status of its own: not-found, conflict, … */
+  /** Route-specific errors, such as not-found or conflict. */
   readonly failures?: readonly (typeof ERROR_CODES)[keyof typeof ERROR_CODES][]
 }
 
-/** A route with its schemas; none for what a route does not take. */
+/** A schema is undefined if the route takes no such input. */
 export interface ApiRoute extends Description {
   readonly params: z.ZodObject | undefined
   readonly query: z.ZodObject | undefined
   readonly body: z.ZodType | undefined
-  /** Undefined: it answers 204. */
+  /** Undefined for a 204 response. */
   readonly reply: z.ZodType | undefined
-  /** 'events': the answer is an endless stream (server-sent events), each event of the type of `reply`. 'file': it is a `FileReply`. */
+  /** 'events' streams server-sent events of type `reply`; 'file' returns a `FileReply`. */
   readonly form: 'json' | 'events' | 'file'
-  /** Checks the request and carries it out. Throws RequestProblem for one that is not as described. */
+  /** Validates and executes the request. Rejects with RequestProblem if it is invalid. */
   answer(request: RawRequest): Promise<unknown>
 }
 
-/** One mistake in a request: where it is ('body.qos', 'query.limit'), and what was expected. */
+/** A validation error in one field, such as 'body.qos' or 'query.limit'. */
 export interface FieldProblem {
   readonly field: string
   readonly message: string
 }
 
-/** A request that is not as its route describes, with every mistake in it. */
+/** An invalid request, with all its validation errors. */
 export class RequestProblem extends PlatformError {
   readonly fields: readonly FieldProblem[]
 
@@ -98,7 +97,7 @@ export class RequestProblem extends PlatformError {
   }
 }
 
-/** Does a part of a request that takes `field`. When that part is refused as malformed, the mistake is in this field. */
+/** Runs `part` and attributes any validation error to `field`. */
 export async function withField<T>(field: string, part: () => Promise<T>): Promise<T> {
   try {
     return await part()
@@ -108,7 +107,7 @@ export async function withField<T>(field: string, part: () => Promise<T>): Promi
   }
 }
 
-/** Mistakes reported for each part of a request. */
+/** Maximum errors reported for each of path, query and body. */
 const PROBLEMS_MAX = 100
 
 const NOTHING = z.object({})
@@ -125,7 +124,7 @@ type Handler<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType, 
   request: RouteRequest<z.output<P>, z.output<Q>, z.output<B>>,
 ) => Promise<R>
 
-/** A route that answers once. */
+/** A route with a JSON response. */
 export function route<
   P extends z.ZodObject = Nothing,
   Q extends z.ZodObject = Nothing,
@@ -135,7 +134,7 @@ export function route<
   return { ...complete(options), form: 'json', answer: async (request) => handle(check(options, request)) }
 }
 
-/** A route that answers with a stream of events until the caller leaves. */
+/** A route that streams events until the caller disconnects. */
 export function eventRoute<
   P extends z.ZodObject = Nothing,
   Q extends z.ZodObject = Nothing,
@@ -145,15 +144,14 @@ export function eventRoute<
   return { ...complete(options), form: 'events', answer: async (request) => handle(check(options, request)) }
 }
 
-/** An answer to be saved as a file. */
+/** A file download. */
 export interface FileReply {
   readonly name: string
-  /** About how long it is. */
+  /** Approximate size. */
   readonly bytes: number
   readonly chunks: AsyncIterable<Buffer>
 }
 
-/** A route that answers with a file. */
 export function fileRoute<P extends z.ZodObject = Nothing, Q extends z.ZodObject = Nothing, B extends z.ZodType = z.ZodUndefined>(
   options: Omit<RouteOptions<P, Q, B, z.ZodVoid>, 'reply'>,
   handle: Handler<P, Q, B, FileReply>,
@@ -161,7 +159,7 @@ export function fileRoute<P extends z.ZodObject = Nothing, Q extends z.ZodObject
   return { ...complete(options), form: 'file', answer: async (request) => handle(check(options, request)) }
 }
 
-/** A misspelled parameter is a mistake, not one that counts for nothing. */
+/** Query schemas are strict, so that a misspelled parameter is rejected instead of ignored. */
 const complete = ({ params, query, body, reply, ...description }: RouteOptions<z.ZodObject, z.ZodObject, z.ZodType, z.ZodType>) => ({
   ...description,
   params,
@@ -187,7 +185,7 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
     ['query', request.query],
   ] as const) {
     for (const [name, text] of Object.entries(texts as Readonly<Record<string, string>>))
-      if (text.includes('\0')) problems.push({ field: `${part}.${name}`, message: 'no name contains U+0000' })
+      if (text.includes('\0')) problems.push({ field: `${part}.${name}`, message: 'must not contain U+0000' })
   }
   const checked = {
     params: read('path', params, namesIn(request.params as Readonly<Record<string, string>>)),
@@ -203,12 +201,12 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
 const namesIn = (segments: Readonly<Record<string, string>>): Readonly<Record<string, string>> =>
   Object.fromEntries(Object.entries(segments).map(([name, segment]) => [name, fromPathSegment(segment)]))
 
-// ---- what many routes have in common
+// Schemas shared by many routes.
 
-/** A point in time in an answer: base/text/rfc3339 writes it. */
+/** An RFC 3339 timestamp in a response. */
 export const TIME = z.string().meta({ format: 'date-time' })
 
-/** A point in time in a request; handlers get milliseconds since 1970. */
+/** An RFC 3339 timestamp in a request, parsed to milliseconds since 1970. */
 export const TIME_GIVEN = z
   .string()
   .meta({ format: 'date-time' })
@@ -218,14 +216,14 @@ export const TIME_GIVEN = z
     return ms ?? z.NEVER
   })
 
-/** A count in a path or query, where everything is text: no text at all is not 0. */
+/** A non-negative integer parameter. Unlike coercion, it rejects the empty string. */
 export const COUNT_GIVEN = z
   .string()
   .regex(/^\d{1,15}$/, 'expected a number')
   .transform(Number)
   .meta({ type: 'integer', minimum: 0 })
 
-/** Yes or no in a query. */
+/** A boolean query parameter. */
 export const FLAG_GIVEN = z.enum(['true', 'false']).transform((text) => text === 'true')
 
 /** Any JSON. It needs no validation: a body has been parsed as JSON, and a reply may hold exact numbers. */
@@ -233,49 +231,49 @@ export const JSON_VALUE = z.unknown().meta({ type: ['string', 'number', 'boolean
 
 export const PAGE_LIMIT_MAX = 1000
 
-/** Query of a list that is given in pages. */
+/** Query parameters of a paged list. */
 export const PAGE_QUERY = {
-  limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).default(100).describe('Entries on a page.'),
-  after: z.string().max(4096).optional().describe('`meta.next` of the page before; left out for the first page.'),
+  limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).default(100).describe('Page size.'),
+  after: z.string().max(4096).optional().describe('`meta.next` of the previous page; omit for the first page.'),
 }
 
-/** Query of a list that comes whole, unless somebody wants its beginning only. */
+/** Query parameters of an unpaged list. */
 export const FIRST_QUERY = {
-  limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).optional().describe('Only the first so many; all when it is left out.'),
+  limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).optional().describe('Maximum number of entries; all by default.'),
 }
 
-/** Answer of such a list. */
+/** Response schema of an unpaged list. */
 export const listOf = <T extends z.ZodType>(entry: T) =>
-  z.object({ data: z.array(entry), meta: z.object({ total: z.number().int().describe('Entries that there are.') }) })
+  z.object({ data: z.array(entry), meta: z.object({ total: z.number().int().describe('Total number of entries.') }) })
 
-/** `show` is called for those that are wanted. */
+/** Builds an unpaged list response, mapping only the returned entries. */
 export const firstOf = <T, S>(entries: readonly T[], limit: number | undefined, show: (entry: T) => S) => ({
   data: entries.slice(0, limit).map(show),
   meta: { total: entries.length },
 })
 
-/** Query of what is asked of all nodes. */
-export const NODE_QUERY = { node: COUNT_GIVEN.optional().describe('Only of this node.') }
+/** Restricts a cluster-wide query to one node. */
+export const NODE_QUERY = { node: COUNT_GIVEN.optional().describe('Restrict to this node.') }
 
-/** Member of `meta` in answers that are put together from those of all nodes. The header `robustmq-missing-nodes` says the same. */
+/** Part of `meta` in cluster-wide responses; mirrored in the `robustmq-missing-nodes` header. */
 export const MISSING_NODES = {
   missingNodes: z
     .array(z.number().int())
     .optional()
-    .describe('Nodes that did not answer within a second: what they have is not counted or listed here. Missing when all did.'),
+    .describe('Nodes that did not respond within a second; their data is omitted. Absent if all responded.'),
 }
 
-/** `missing`: what a part that asks all nodes says of those that did not answer. */
+/** Builds the `MISSING_NODES` member, omitted if all nodes responded. */
 export const missingIn = (missing: readonly number[] | undefined): { readonly missingNodes?: number[] } =>
   missing === undefined || missing.length === 0 ? {} : { missingNodes: [...missing] }
 
-/** Answer of such a list. */
+/** Response schema of a paged list. */
 export const pageOf = <T extends z.ZodType>(entry: T) =>
   z.object({
     data: z.array(entry),
     meta: z.object({
-      next: z.string().optional().describe('Give it as `after` for the next page. Missing on the last one.'),
-      total: z.number().int().optional().describe('Entries on all pages, where it is known.'),
+      next: z.string().optional().describe('Pass as `after` to get the next page. Absent on the last page.'),
+      total: z.number().int().optional().describe('Total number of entries, if known.'),
       ...MISSING_NODES,
     }),
   })

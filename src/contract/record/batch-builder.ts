@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts batches together; `record-batch` has their grammar. Every message passes through `append` and every lone one through `build`, so both keep away from
-// the methods of Buffer where a loop will do: these check their arguments, and many call into C++.
+// Encodes record batches; `record-batch` defines the format. `append` and `build` are on the hot path, so they avoid Buffer methods,
+// which validate their arguments and often call into C++.
 import { assert } from '#base/assert'
 import { BY_VIEW_MAX, copyBytes, copyByViews, RepeatedView, viewOf } from '#base/binary/byte-copier'
 import { setUint16, writeUint64 } from '#base/binary/bytes'
@@ -20,25 +20,24 @@ import {
 import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
 
 const EMPTY = Buffer.alloc(0)
-/** A larger buffer is given up after a small batch: one large batch must not cost its memory for ever. */
+/** A larger buffer is released after a small batch, so that one large batch does not pin memory. */
 const BUFFER_KEPT_BYTES_MAX = 128 * 1024
 
-/** Builds batches, one after the other. Copies what it is given: the caller's buffers are free at once. */
+/** A reusable builder. It copies its input, so callers may reuse their buffers immediately. */
 export class RecordBatchBuilder {
-  /** Of the batch being built. */
+  /** Sets the flag of the same name on the current batch. */
   followsPassed = false
   #bytes: Buffer
-  /** Of `#bytes`. */
   #view: DataView
   #at = BATCH_HEADER_BYTES
   #recordCount = 0
   #qosMax = 0
-  /** Attributes that any record so far has. */
+  /** Union of the records' attributes. */
   #attributes = 0
   #topics: string[] = []
-  /** Of all but the first: most small batches have no other. */
+  /** Omits the first topic, since most small batches have only one. */
   readonly #topicIndex = new Map<string, number>()
-  /** The index that was looked up last: the messages of one chunk mostly have one topic. */
+  /** Caches the last lookup: consecutive messages usually share a topic. */
   #lastTopic = 0
   readonly #source = new RepeatedView()
 
@@ -73,8 +72,8 @@ export class RecordBatchBuilder {
   }
 
   /**
-   * Appends a record whose payload is `source[start, end)`. Returns its index in the batch. `delta` is given only when records are copied with gaps, `key` is of
-   * at most KEY_BYTES_MAX bytes and written only when the attributes say so, as is `epoch`.
+   * Appends a record with payload `source[start, end)` and returns its index. Pass `delta` only when copying with gaps. `key` (at most
+   * KEY_BYTES_MAX) and `epoch` are written only if their attribute is set.
    */
   append(
     topic: number,
@@ -129,7 +128,7 @@ export class RecordBatchBuilder {
     return this.#qosMax
   }
 
-  /** A log in memory keeps no batch that is of QoS 0 alone. This one is kept, if it has any record: somebody will read it from there. */
+  /** Makes an in-memory log keep this batch for later reads, even if it holds only QoS 0 records. */
   keep(): void {
     if (this.#qosMax === 0) this.#qosMax = 1
   }
@@ -146,7 +145,7 @@ export class RecordBatchBuilder {
     this.#recordCount += cursor.count
   }
 
-  /** Copies the records `source[start, end)`, which are known to be good. All get the topic, and their distances to the base position grow by `shift`. */
+  /** Copies the already validated records in `source[start, end)`, setting their topic and adding `shift` to their position deltas. */
   copySpan(source: Buffer, start: number, end: number, topic: number, shift: number): void {
     const bytes = this.#room(end - start)
     const last = this.#at + end - start
@@ -157,19 +156,19 @@ export class RecordBatchBuilder {
       view.setUint32(at + 8, view.getUint32(at + 8) + shift)
       this.#note(view.getUint16(at + 6))
       const length = view.getUint32(at)
-      assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'records that are copied lie one after the other')
+      assert(length >= RECORD_HEADER_BYTES && at + length <= last, 'copied records are contiguous')
       this.#recordCount += positionsAt(view, at)
       at += length
     }
     this.#at = last
   }
 
-  /** The batch, sealed with its CRC; the builder is empty again. */
+  /** Returns the batch with its CRC and resets the builder. */
   build(): RecordBatch {
     return this.#finish(true).seal()
   }
 
-  /** The same for a log in memory: without a CRC, until somebody seals it. */
+  /** Like `build`, for in-memory logs: the CRC is deferred until `seal`. */
   buildFleeting(): RecordBatch {
     return this.#finish(this.#qosMax > 0)
   }
@@ -187,7 +186,7 @@ export class RecordBatchBuilder {
       bytes = this.#bytes.subarray(0, size)
       room = this.#bytes.length - size
     } else if (isKept) {
-      // Not into Node's pool: in the tail, for example, it would hold a whole slab, and nobody counts that.
+      // Avoid Node's buffer pool: a cached batch would pin a whole slab that no limit accounts for.
       room = ENTRY_ROOM_BYTES
       bytes = ownCopy(this.#bytes, size, room)
     } else bytes = pooledCopy(this.#bytes, size)
@@ -206,7 +205,7 @@ export class RecordBatchBuilder {
     this.#at += 2 + size
   }
 
-  /** Behind the place of its length. False when it has other characters. */
+  /** Writes the topic after its length field. False if it is not ASCII. */
   #writeAscii(topic: string): boolean {
     const bytes = this.#room(2 + topic.length)
     const start = this.#at + 2
@@ -219,7 +218,7 @@ export class RecordBatchBuilder {
     return bits < 0x80
   }
 
-  /** Unless they were copied, the bytes now belong to the batch; the next one is expected to be about as large. */
+  /** Unless copied, the buffer now belongs to the batch. Its replacement is sized for a similar batch. */
   #reset(copied: boolean): void {
     if (!copied || this.#bytes.length > BUFFER_KEPT_BYTES_MAX)
       this.#use(Buffer.allocUnsafeSlow(Math.max(4096, Math.min(this.#at + (this.#at >>> 2), 1 << 20))))

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The header of a batch, for the code that puts batches together. `record-batch` has the grammar.
+// Layout and encoding of the batch header; `record-batch` defines the format.
 import { setUint16, setUint32 } from '#base/binary/bytes'
 import { ATTRIBUTE } from './record-fields.ts'
 
 export interface BatchContent {
-  /** Those that any of the records has. */
+  /** Union of the records' attributes. */
   readonly attributes: number
   readonly qosMax: number
   readonly topicCount: number
@@ -17,7 +17,7 @@ export const BATCH_VERSION = 1
 export const PACKED_BATCH_VERSION = 2
 export const BATCH_HEADER_BYTES = 48
 
-/** Where the fields are. The CRC covers everything from `checked` on. */
+/** Field offsets. The CRC covers everything from `checked` on. */
 export const AT = {
   magic: 0,
   length: 4,
@@ -33,7 +33,7 @@ export const AT = {
   recordsLength: 44,
 } as const
 
-/** Flags of a batch: what its records have, so that most batches are handled without looking into them. */
+/** Flags summarize the records, so that most batches need no scan. */
 export const BATCH_FLAG = {
   retained: 0x01,
   sequences: 0x02,
@@ -44,7 +44,7 @@ export const BATCH_FLAG = {
   followsPassed: 0x80,
 } as const
 
-/** Writes the header, with zeros for the CRC and for what the leader sets. `bytes` is the whole batch. */
+/** Writes the header into the complete batch `bytes`, zeroing the CRC and the leader's fields. */
 export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsPassed = false): void {
   const { attributes } = content
   setUint32(bytes, AT.magic, BATCH_MAGIC)

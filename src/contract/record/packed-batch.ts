@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A batch of one packed record. Its size is known beforehand, so the payload is copied once, where the builder would copy it twice.
+// Builds a batch of one packed record. The size is known up front, which saves the builder's second copy.
 import { crc32c } from '#base/binary/crc32c'
 import { joinCrc32c } from '#base/binary/crc32c-join'
 import { packedRecordBytes, writePackedRecord } from './batch-builder.ts'
@@ -7,10 +7,10 @@ import { AT, BATCH_HEADER_BYTES, BATCH_MAGIC, writeBatchHeader } from './batch-h
 import type { PackedFields } from './packed-record.ts'
 import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, RecordBatch } from './record-batch.ts'
 
-/** A shorter entry is summed as fast as CRCs are joined. */
+/** Below this size, recomputing a CRC is as fast as combining two. */
 const JOINED_BYTES_MIN = 1024
 
-/** The CRC-32C of a payload from a place to its end, which the caller has just verified or made. */
+/** The already known CRC-32C of a payload from offset `from` to its end. */
 export interface PayloadSum {
   readonly from: number
   readonly crc: number
@@ -32,8 +32,8 @@ export function packedBatch(topic: string, fields: PackedFields, payload: Buffer
 }
 
 /**
- * The CRC-32C of an entry of a log. Where that begins with a batch, the CRC in the batch stands for the bytes that it covers: a batch that has
- * changed since it was summed is then found damaged when it is read.
+ * The CRC-32C of a log entry. For a large batch it reuses the batch's own CRC, so a batch modified after sealing is detected as
+ * corrupt on read.
  */
 export function checksumOfEntry(data: Buffer): number {
   const isLargeBatch = data.length >= JOINED_BYTES_MIN && data.readUInt32BE(AT.magic) === BATCH_MAGIC

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// A packed record holds many messages in the format of the protocol that brought them, often compressed, and takes a position for each. Logs store, copy and read it whole, and know
-// of its content only what its fields say (D-801). `record-batch` has the grammar.
+// A packed record holds many messages in their protocol's own format, often compressed, and takes one position per message. Logs treat
+// it as opaque apart from these fields (D-801).
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 
 export interface PackedFields {
   /** Positions that the record takes, at least one. Compaction may leave fewer messages in it. */
   readonly count: number
-  /** The latest time that a publisher gave to one of the messages, in ms since 1970; 0 for none. */
+  /** The highest producer timestamp, in ms since 1970; 0 for none. */
   readonly newestMs: number
-  /** Numbers its messages, so that the log stores none twice. NO_PRODUCER for one that does not. */
+  /** Id of an idempotent producer, or NO_PRODUCER. */
   readonly producer: number
-  /** Raised when the producer begins to count anew. */
+  /** Incremented when the producer restarts its sequence. */
   readonly producerEpoch: number
-  /** Number of the first message. The others follow it, and 0 follows SEQUENCE_MAX. */
+  /** Sequence number of the first message. Sequences wrap to 0 after SEQUENCE_MAX. */
   readonly firstSequence: number
 }
 
@@ -20,10 +20,9 @@ export const NO_PRODUCER = 0
 export const SEQUENCE_MAX = 0x7fff_ffff
 export const PACKED_FIELDS_BYTES = 28
 
-/** The sequence that is so far after another one. */
 export const sequenceAfter = (sequence: number, distance: number): number => (sequence + distance) & SEQUENCE_MAX
 
-/** The last two bytes are zero: they are kept for the marks of transactions. */
+/** The last two bytes are reserved for transaction markers. */
 export function writePackedFields(bytes: Buffer, at: number, fields: PackedFields): void {
   bytes.writeUInt32BE(fields.count, at)
   writeUint64(bytes, fields.newestMs, at + 4)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists of positions, one in each of several logs, ascending by log. Every subscription has one.
+// A subscription's start positions: one per log, sorted by log id.
 import type { Subscription } from './session.ts'
 
 type Positions = Subscription['since']
@@ -18,7 +18,7 @@ export function positionIn(positions: Positions, log: number): number | undefine
   return undefined
 }
 
-/** `earlier` when both lists are equal, else `positions`. Subscriptions that were made together thus share one list, which would be most of the memory of each. */
+/** Returns `earlier` if the lists are equal, so that subscriptions created together share what would be most of their memory. */
 export function reusing(earlier: Positions, positions: Positions): Positions {
   const isEqual =
     earlier.length === positions.length &&

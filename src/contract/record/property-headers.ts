@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The properties of an MQTT message as named headers, as Kafka's records have them: the same for the listener and for connectors.
+// Maps MQTT properties to Kafka-style record headers, for the Kafka listener and connectors alike.
 
 export const PROPERTY_HEADER = Object.freeze({
   qos: 'mqtt.qos',
@@ -10,18 +10,18 @@ export const PROPERTY_HEADER = Object.freeze({
   correlationData: 'mqtt.correlation_data',
 })
 
-/** MQTT writes the length of a text, or of binary data, with two bytes. */
+/** MQTT strings and binary data have a 16-bit length. */
 export const PROPERTY_BYTES_MAX = 0xffff
 /** MQTT forbids U+0000, and lets receivers close the connection for the other control characters and for non-characters; Mosquitto's and Paho's clients do [MQTT-1.5.4]. */
 const UNFIT_CHARACTER = /[\p{Control}\p{Noncharacter_Code_Point}]/u
 
-/** `bytes[start, end)` as the text of a property; undefined when not every MQTT client can be given it. */
+/** Decodes a property string; undefined if some MQTT clients would reject it. */
 export function propertyText(bytes: Buffer, start = 0, end = bytes.length): string | undefined {
   const text = end - start > PROPERTY_BYTES_MAX ? undefined : utf8Text(bytes, start, end)
   return text === undefined || UNFIT_CHARACTER.test(text) ? undefined : text
 }
 
-/** Undefined unless `bytes[start, end)` is well-formed UTF-8. Decoding puts U+FFFD for what is not, and the bytes may have that character themselves. */
+/** Undefined unless the range is valid UTF-8. U+FFFD may be genuine, so it triggers a round-trip check. */
 export function utf8Text(bytes: Buffer, start = 0, end = bytes.length): string | undefined {
   const text = bytes.toString('utf8', start, end)
   return !text.includes('\ufffd') || Buffer.from(text).compare(bytes, start, end) === 0 ? text : undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The bytes of messages: written once by the ingress broker, not encoded again until a subscriber's socket.
+// The record batch format. The ingress broker encodes a message once; it is replicated and stored in that form until delivery.
 //
 //   batch   := header records topics
 //   header  := magic u32 | length u32 | crc32c u32 | base position u64 | append time u64 | term u64          set by the leader: the last three
@@ -9,8 +9,8 @@
 //   packed  := count u32 | newest time u64 | producer u64 | first sequence u32 | producer epoch u16 | zero u16
 //   topics  := (length u16, UTF-8)*
 //
-//   flags   := bit 0: a record enters the retained view | bit 1: a record has a sequence | bit 2: a record has a key | bit 3: passed on by another node | bits 4-5: highest QoS
-//              | bit 6: a record must come before the will of its connection | bit 7: earlier messages of one of its topics were passed on through memory
+//   flags   := bit 0: a record enters the retained view | bit 1: a record has a sequence | bit 2: a record has a key | bit 3: forwarded by another node | bits 4-5: highest QoS
+//              | bit 6: a record must come before the will of its connection | bit 7: earlier messages of one of its topics were forwarded without being stored
 //
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
@@ -27,17 +27,17 @@ import { ATTRIBUTE } from './record-fields.ts'
 export { ATTRIBUTE, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION }
 
 export const RECORD_HEADER_BYTES = 20
-/** Left free behind each batch that is built: for what the entry of a log says beside the batch. */
+/** Spare bytes after each built batch, so that the log entry's trailer can be added without a copy. */
 export const ENTRY_ROOM_BYTES = 24
 /** A packed record is delivered at QoS 1. */
 export const PACKED_ATTRIBUTES = ATTRIBUTE.packed | 1
-/** Most topics in one batch: the width of a record's topic index. */
+/** Limited by the 16-bit topic index. */
 export const BATCH_TOPICS_MAX = 0xffff
 
-/** Longest key of a record: the width of its length. */
+/** Limited by the 16-bit key length. */
 export const KEY_BYTES_MAX = 0xffff
 
-/** Nobody: the publisher of messages the server itself makes. */
+/** The publisher id of messages that the server generates. */
 export const PUBLISHER_NONE = 0
 
 /** An encoded batch. Immutable but for its CRC and the three fields that the leader sets when it appends. */
@@ -45,14 +45,14 @@ export class RecordBatch {
   readonly bytes: Buffer
   readonly recordCount: number
   readonly topics: readonly string[]
-  /** So many bytes behind `bytes`, in the same memory, are used by nobody else. */
+  /** Unused bytes after `bytes` in the same allocation. */
   readonly room: number
   #isSealed: boolean
   #view: DataView | undefined
-  /** Where the length of each topic is. */
+  /** Offset of each topic's length field. */
   #topicPlaces: readonly number[] | undefined
 
-  /** Wraps bytes known to be good. Bytes from a disk or a peer go through `parse`. */
+  /** Wraps trusted bytes. Use `parse` for data from a disk or a peer. */
   constructor(bytes: Buffer, topics: readonly string[], room = 0, isSealed = true) {
     this.bytes = bytes
     this.recordCount = getUint32(bytes, AT.recordCount)
@@ -61,13 +61,13 @@ export class RecordBatch {
     this.#isSealed = isSealed
   }
 
-  /** Of `bytes`: the fields of records are read through it. */
+  /** A cached DataView of `bytes`. */
   get view(): DataView {
     this.#view ??= viewOf(this.bytes)
     return this.#view
   }
 
-  /** Where a topic is in `bytes`: its length in 16 bits, then its UTF-8. */
+  /** Offset of a topic in `bytes`: a 16-bit length followed by UTF-8. */
   placeOfTopic(index: number): number {
     this.#topicPlaces ??= topicPlacesOf(this)
     return this.#topicPlaces[index] as number
@@ -85,37 +85,33 @@ export class RecordBatch {
     return readUint64(this.bytes, AT.term)
   }
 
-  /** Whether a record of it enters the retained view. */
   get hasRetained(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.retained) !== 0
   }
 
-  /** Whether a record of it has a sequence. */
   get hasSequences(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.sequences) !== 0
   }
 
-  /** Whether a record of it has a key. */
   get hasKeys(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.keys) !== 0
   }
 
-  /** Whether a record of it must come before the will of its connection. */
+  /** Whether any record must precede its connection's will message. */
   get hasBeforeWill(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.beforeWill) !== 0
   }
 
-  /** Whether its node has passed earlier messages of one of its topics through memory. They may still be on their way to other nodes. */
+  /** Whether earlier messages on one of the topics were forwarded without being stored, and may still be in flight to other nodes. */
   get followsPassed(): boolean {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.followsPassed) !== 0
   }
 
-  /** Whether a record of it is packed. */
   get hasPacked(): boolean {
     return this.bytes[AT.version] === PACKED_BATCH_VERSION
   }
 
-  /** Highest QoS among its records, and at least 1 when it is to be kept in any case. */
+  /** The highest QoS of the records; at least 1 if the builder's `keep` was called. */
   get qosMax(): number {
     return ((this.bytes[AT.flags] as number) >>> BATCH_FLAG.qosShift) & ATTRIBUTE.qosMask
   }
@@ -125,19 +121,19 @@ export class RecordBatch {
     return BATCH_HEADER_BYTES + getUint32(this.bytes, AT.recordsLength)
   }
 
-  /** The same in memory of its own, with so much room behind it. */
+  /** Copies the batch into its own allocation, followed by `spareBytes`. */
   copy(room = 0): RecordBatch {
     return new RecordBatch(ownCopy(this.bytes, this.bytes.length, room), this.topics, room, this.#isSealed)
   }
 
-  /** Gives it its CRC, if it has none yet: a batch of a log in memory needs one only when it leaves the process. */
+  /** Computes the CRC if it is missing. An in-memory batch needs one only when it leaves the process. */
   seal(): this {
     if (!this.#isSealed) setUint32(this.bytes, AT.crc, crc32c(this.bytes, 0, AT.checked))
     this.#isSealed = true
     return this
   }
 
-  /** Stamps what only the leader knows. Outside of the CRC. */
+  /** Sets the fields that the leader assigns, which the CRC does not cover. */
   stamp(basePosition: number, appendTimeMs: number, term: number): void {
     writeUint64(this.bytes, basePosition, AT.basePosition)
     writeUint64(this.bytes, appendTimeMs, AT.appendTime)
@@ -148,13 +144,13 @@ export class RecordBatch {
     return ((this.bytes[AT.flags] as number) & BATCH_FLAG.passed) !== 0
   }
 
-  /** Leaves sequences and retained values to the node that took the messages. */
+  /** Marks a forwarded copy. Sequences and retained values remain the ingress node's responsibility. */
   markPassed(): void {
     this.bytes[AT.flags] = ((this.bytes[AT.flags] as number) & ~(BATCH_FLAG.retained | BATCH_FLAG.sequences)) | BATCH_FLAG.passed
     this.#isSealed = false
   }
 
-  /** Checks length, version, CRC and structure before anything is believed. Throws dataDamaged or dataVersion. */
+  /** Validates length, version, CRC and structure. Throws dataDamaged or dataVersion. */
   static parse(bytes: Buffer): RecordBatch {
     checkHeader(bytes)
     if (bytes.readUInt32BE(AT.crc) !== crc32c(bytes, 0, AT.checked)) throw damaged('the CRC does not match the content')
@@ -172,14 +168,14 @@ export class RecordBatch {
     return batch
   }
 
-  /** `parse` without the CRC: of bytes that another checksum has just vouched for. */
+  /** `parse` without the CRC check, for bytes that an enclosing checksum has just verified. */
   static parseVerified(bytes: Buffer): RecordBatch {
     checkHeader(bytes)
     return new RecordBatch(bytes, parseTopics(bytes))
   }
 }
 
-/** Length of the batch that begins with these bytes, as it says itself; at most that of the bytes when they are no whole header. */
+/** The length declared in the batch header, or `bytes.length` if the header is incomplete. */
 export const batchLengthOf = (bytes: Buffer): number => (bytes.length < BATCH_HEADER_BYTES ? bytes.length : bytes.readUInt32BE(AT.length))
 
 function checkHeader(bytes: Buffer): void {
@@ -188,7 +184,7 @@ function checkHeader(bytes: Buffer): void {
   if (bytes.readUInt32BE(AT.length) !== bytes.length) throw damaged('the length in the header is not the length of the batch')
   const version = bytes[AT.version]
   if (version !== BATCH_VERSION && version !== PACKED_BATCH_VERSION)
-    throw new PlatformError(ERROR_CODES.dataVersion, `record batch format ${version} is none of those that this version reads`)
+    throw new PlatformError(ERROR_CODES.dataVersion, `record batch format ${version} is not supported by this version`)
 }
 
 function checkRecords(batch: RecordBatch): void {
@@ -224,22 +220,22 @@ function topicPlacesOf({ bytes, topics, recordsEnd }: RecordBatch): readonly num
   return places
 }
 
-/** Length of the record that begins at `at` of a batch. Throws dataDamaged on one that cannot be. */
+/** Length of the record at offset `at`. Throws dataDamaged if it is out of bounds. */
 export function recordLengthAt(view: DataView, at: number, recordsEnd: number): number {
   const length = at + RECORD_HEADER_BYTES <= recordsEnd ? view.getUint32(at) : 0
   if (length < RECORD_HEADER_BYTES || at + length > recordsEnd) throw damaged('a record runs past the end of its batch')
   return length
 }
 
-/** Positions that the record takes which begins at `at`. */
+/** Number of log positions that the record at offset `at` occupies. */
 export const positionsAt = (view: DataView, at: number): number =>
   view.getUint16(at + 6) & ATTRIBUTE.packed ? view.getUint32(at + RECORD_HEADER_BYTES) : 1
 
 const damaged = (what: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `record batch: ${what}`)
 
 /**
- * Steps over the records of a batch without allocating; its fields describe the current record. Reused across batches by `reset`. It keeps the last one in memory, so
- * nothing of which there are thousands, such as a session, should own a cursor.
+ * An allocation-free iterator whose fields describe the current record. It pins the last batch passed to `reset`, so numerous objects
+ * such as sessions should not own one.
  */
 export class RecordCursor {
   #bytes: Buffer = EMPTY
@@ -255,7 +251,7 @@ export class RecordCursor {
   topic = 0
   attributes = 0
   position = 0
-  /** Positions that it takes: more than one only when it is packed. */
+  /** Positions occupied; more than one only for a packed record. */
   count = 1
   publisher = 0
   expiryMs = 0
@@ -264,7 +260,7 @@ export class RecordCursor {
   epoch = 0
   headersStart = 0
   headersEnd = 0
-  /** Its key; equal for none. An empty key is one too: `attributes` tells. */
+  /** The key's range. `attributes` distinguishes an empty key from none. */
   keyStart = 0
   keyEnd = 0
   payloadStart = 0
@@ -290,7 +286,7 @@ export class RecordCursor {
     return this.attributes & ATTRIBUTE.packed ? readPackedFields(this.#bytes, this.start + RECORD_HEADER_BYTES) : undefined
   }
 
-  /** Moves to the next record; false at the end. Throws dataDamaged on a length that cannot be. */
+  /** Advances to the next record; false at the end. Throws dataDamaged on an invalid length. */
   next(): boolean {
     const at = this.#next
     if (at >= this.#end) return false

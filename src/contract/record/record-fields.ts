@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which fields a record has, and those that it may do without, as they are written. `record-batch` has the grammar.
+// Record attributes and the encoding of optional fields; `record-batch` defines the format.
 import { writeUint64 } from '#base/binary/bytes'
 
 /** Attributes of a record: the low two bits are the QoS. */
@@ -11,17 +11,17 @@ export const ATTRIBUTE = {
   /** Carries a sequence (MQTT: packet id) that its log remembers until it is released (D14). */
   sequence: 0x0010,
   headers: 0x0020,
-  /** Has a key: what the record is about, by which it can be found among those of its topic. */
+  /** Has a key, by which the record can be looked up within its topic. */
   key: 0x0040,
-  /** Says on which connection of its session it was published: a copy that is late must not be taken for a new message. In clusters only. */
+  /** Carries the session epoch, so that a late duplicate is not mistaken for a new message. Clusters only. */
   epoch: 0x0080,
   /** Holds many messages (`packed-record`). Has none of the other optional fields. */
   packed: 0x0100,
-  /** Has the topic of the will of its connection, which `epoch` names, and must not be stored after that will. In clusters only. */
+  /** Shares its topic with the will message of connection `epoch`, and must not be stored after it. Clusters only. */
   beforeWill: 0x0200,
 } as const
 
-/** Bytes of the fields that `optional` names. */
+/** Encoded size of the fields selected by `optional`. */
 export const optionalBytes = (optional: number, headers: Buffer, key: Buffer): number =>
   (optional & ATTRIBUTE.expiry ? 8 : 0) +
   (optional & ATTRIBUTE.sequence ? 4 : 0) +
@@ -29,7 +29,7 @@ export const optionalBytes = (optional: number, headers: Buffer, key: Buffer): n
   (optional & ATTRIBUTE.headers ? 4 + headers.length : 0) +
   (optional & ATTRIBUTE.key ? 2 + key.length : 0)
 
-/** Returns where they end. */
+/** Returns the end offset. */
 export function writeOptional(
   bytes: Buffer,
   from: number,

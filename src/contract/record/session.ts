@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// What meta keeps of a session (D9).
+// Session state as stored by the meta service (D9).
 
-/** One life of one broker process. A node that restarts gets a higher boot epoch. */
+/** One incarnation of a broker. The boot epoch increases on every restart. */
 export interface BrokerIdentity {
   readonly node: number
   readonly bootEpoch: number
 }
 
 /**
- * Tenant of shared groups. Meta keeps a group that must not be forgotten like a session without a client: a uid, an epoch, cursors. What is in
- * flight of such a cursor is with some member.
+ * Persistent shared subscriptions are stored under this tenant as sessions without a client. Their in-flight entries are messages
+ * dispatched to members.
  */
 export const SHARE_TENANT = '$share'
 /** The tenant of all client sessions. Every session key carries a tenant, but clients have only this one so far. */
@@ -21,11 +21,11 @@ export interface SessionKey {
   readonly clientId: string
 }
 
-/** Who gave a will, besides its client id: asked about when the will is fired. */
+/** The identity against which a will message is authorized when it is published. */
 export interface WillAuthor {
   /** Undefined for a client that was not authenticated. */
   readonly userName: string | undefined
-  /** Who vouched for the user name: 'outside' is a source of [authentication], which is not asked again. */
+  /** How the user was authenticated. 'outside' is an [authentication] source, which is not queried again. */
   readonly source: 'users' | 'certificate' | 'outside'
   /** IP address; empty when it is not known. */
   readonly address: string
@@ -44,16 +44,16 @@ export interface Will {
   readonly delaySeconds: number
   /** Lifetime of the message once published; undefined for none. */
   readonly messageExpirySeconds: number | undefined
-  /** Absent before the client is known. */
+  /** Absent until the client is authenticated. */
   readonly author?: WillAuthor | undefined
 }
 
-/** Above all packet ids, so that a will never meets a message of its session. */
+/** Above all packet ids, so that a will message never collides with a publish of its session. */
 const WILL_SEQUENCE = 0x10000
-/** Delayed messages have the sequences from 2^31 on. Two epochs of one session that are so far apart have no wills at the same time. */
+/** Keeps will sequences below 2^31, where delayed messages start. Epochs this far apart never have pending wills at once. */
 const WILL_EPOCHS = 0x7fff0000
 
-/** Under which the will of the connection of that epoch is appended. */
+/** The deduplication sequence of a connection's will message. */
 export const willSequenceOf = (epoch: number): number => WILL_SEQUENCE + (epoch % WILL_EPOCHS)
 
 /** 0: the session ends with the connection. EXPIRY_NEVER: it stays until it is ended. */
@@ -61,31 +61,31 @@ export type ExpirySeconds = number
 export const EXPIRY_NEVER: ExpirySeconds = 0xffffffff
 
 /**
- * The will of the connection before, which ended when this one opened the session. It stays here until it is published and taken, whoever dies meanwhile. No client is accepted before
- * that: so there is never more than one, and a connection that found another one owed has no will of its own yet.
+ * The will message of a connection that was taken over. It stays with the session until published, so it survives crashes. The new
+ * client is accepted only afterwards, which means that at most one is owed, and that a connection that finds one has no will of its
+ * own yet.
  */
 export interface OwedWill {
-  /** Of the session that had the will. */
+  /** Uid of the session that set the will. */
   readonly uid: number
   readonly epoch: number
   readonly will: Will
 }
 
 export interface Session extends SessionKey {
-  /** Unique for ever; a session that is begun anew gets another. */
+  /** Never reused; a clean start gets a new uid. */
   readonly uid: number
   /** Raised by every takeover. Writes with a lower epoch fail. */
   readonly epoch: number
-  /** Who serves it; undefined while the client is away. */
+  /** The broker that holds the connection; undefined while offline. */
   readonly owner: BrokerIdentity | undefined
   readonly expirySeconds: ExpirySeconds
-  /** When the client went away, ms since 1970; 0 while it is connected. */
+  /** In ms since 1970; 0 while connected. */
   readonly disconnectedAtMs: number
-  /** Published when the connection is lost, unless the client says goodbye. */
+  /** Published unless the client disconnects normally. */
   readonly will: Will | undefined
-  /** Absent when none is. */
   readonly owed?: OwedWill | undefined
-  /** Whose it is. Absent for nobody's: it becomes that of the next user who takes it up. */
+  /** The owning user. If absent, the next user to resume the session becomes the owner. */
   readonly user?: SessionUser
 }
 
@@ -96,30 +96,30 @@ export interface Subscription {
   readonly retainAsPublished: boolean
   /** MQTT 5 subscription identifier; 0 for none. */
   readonly identifier: number
-  /** Where the subscription began in each log: earlier records are not for it. */
+  /** Start position in each log. Earlier records are not delivered. */
   readonly since: readonly { readonly log: number; readonly position: number }[]
-  /** It reads the stored history from `since` on before it goes on live, and has a place of its own in each log (D8). */
+  /** Replays stored history from `since` before going live, with its own position in each log (D8). */
   readonly replay?: boolean
-  /** Retained messages are still owed: those of the topics after this one, '' for all. Absent when none are. */
+  /** Retained delivery is unfinished and resumes after this topic; '' means from the start. */
   readonly retainedAfter?: string
   /** The session holds the filter exclusively; absent otherwise. */
   readonly exclusive?: boolean
 }
 
-/** How far one session has got in one log. */
+/** A session's progress in one log. */
 export interface Cursor {
   readonly log: number
-  /** Every message of QoS 1 and 2 before it has been sent or does not match. */
+  /** All earlier QoS 1 and 2 messages were sent or do not match. */
   readonly next: number
-  /** The end of the log when the cursor was saved: messages of QoS 0 before it were sent as they came, or dropped. Not before `next`. */
+  /** The log's end when the cursor was saved, at least `next`. Earlier QoS 0 messages were delivered live or dropped. */
   readonly seen: number
-  /** Sent and not finished, in order of sending. */
+  /** Unacknowledged messages, in send order. */
   readonly inFlight: readonly InFlight[]
-  /** How far subscriptions that replay have got, each by itself; absent when there are none. */
+  /** Positions of replaying subscriptions, if any. */
   readonly replays?: readonly ReplayPlace[]
 }
 
-/** Every message before `next` has been sent for this subscription, or is not for it. */
+/** All messages before `next` were sent for this subscription or do not match. */
 export interface ReplayPlace {
   readonly filter: string
   readonly next: number
@@ -128,13 +128,13 @@ export interface ReplayPlace {
 export interface InFlight {
   readonly position: number
   readonly packetId: number
-  /** Place among all that the session has in flight, over all logs: it is sent again in the order in which it was sent [MQTT-4.6.0-1]. */
+  /** Send order across all logs, which retransmission must preserve [MQTT-4.6.0-1]. */
   readonly order: number
   readonly qos: 1 | 2
-  /** Sent as a retained message, and so again; absent otherwise. */
+  /** Sent as a retained message; retransmissions keep the flag. */
   readonly retained?: boolean
-  /** QoS 2: the receiver has the message, the release is outstanding. */
+  /** QoS 2: PUBREC was received and PUBCOMP is outstanding. */
   readonly released: boolean
-  /** Uid of the shared group that handed it out; absent when the session has it from a subscription of its own. */
+  /** Uid of the shared subscription that dispatched the message, if any. */
   readonly share?: number
 }

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Steps over the records of a batch by spans: neighbouring records of one topic. Looks at nothing but length, topic and count of a record.
+// Iterates over a batch by spans: runs of consecutive records with the same topic. Reads only each record's length, topic and count.
 import { BATCH_HEADER_BYTES, NO_VIEW, positionsAt, type RecordBatch, recordLengthAt } from './record-batch.ts'
 
-/** Where the topic is in a record. */
+/** Offset of the topic index in a record. */
 const TOPIC_AT = 4
 
-/** Its fields describe the current span. Reused across batches by `reset`. */
+/** The fields describe the current span. Reusable through `reset`. */
 export class SpanCursor {
   #view = NO_VIEW
   #recordsEnd = 0
   /** Start of the first record in the batch's bytes. */
   start = 0
-  /** End of the last. */
+  /** End of the last record. */
   end = 0
   /** Index into the batch's topics. */
   topic = 0
@@ -24,7 +24,7 @@ export class SpanCursor {
     this.end = BATCH_HEADER_BYTES
   }
 
-  /** Moves to the next span; false at the end. Throws dataDamaged on a length that cannot be. */
+  /** Advances to the next span; false at the end. Throws dataDamaged on an invalid length. */
   next(): boolean {
     const view = this.#view
     const recordsEnd = this.#recordsEnd

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A record of a log as the message that operators are shown.
+// Converts a log record to the message that the admin API shows.
 import type { LogDescription } from '../client/engine-client.ts'
 import type { MessageProperties, StoredMessage } from '../client/message-client.ts'
 import type { RecordBatch, RecordCursor } from './record-batch.ts'
@@ -7,7 +7,7 @@ import type { RecordBatch, RecordCursor } from './record-batch.ts'
 /** Decoded properties take many times their encoded size on the heap. */
 const PROPERTY_BYTES_MAX = 128 * 1024
 
-/** The message at which `record` stands. Its payload is a part of the batch, not a copy. */
+/** Decodes the cursor's current record. The payload is a view of the batch, not a copy. */
 export function storedMessageOf(
   { id, partition }: Pick<LogDescription, 'id' | 'partition'>,
   batch: RecordBatch,

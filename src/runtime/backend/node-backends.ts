@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The places in which archives are, reached by Node.js and by the clients that npm has for them.
+// Archive backends on Node.js and optional npm drivers.
 import { createHash } from 'node:crypto'
 import { Socket } from 'node:net'
 import { resolve } from 'node:path'
@@ -11,16 +11,16 @@ import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
 import { connectRedis } from './redis-connection.ts'
 
-/** A call to a share that hangs keeps its thread of the pool, which has eight, or four when Node.js decides. All directories together get so many. */
+/** A call to a hung mount blocks a libuv thread, of which there may be only four. All archive directories share this many. */
 const THREADS_OF_ALL = 3
-/** One that hangs leaves the others a thread. */
+/** One hung directory must leave a thread for the others. */
 const THREADS_OF_ONE = 2
 /** Hashed in one turn of the loop: about a millisecond. */
 const TURN_BYTES = 256 * 1024
 
 export class NodeBackends implements Backends {
   readonly #threads = new Slots(THREADS_OF_ALL)
-  /** By absolute path: opening a directory again gives it no more threads. */
+  /** Cached by absolute path, so that reopening a directory does not raise its thread limit. */
   readonly #directories = new Map<string, OutsideDirectory>()
 
   readonly redis = connectRedis

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A directory outside of the data, such as a share of a NAS. Each method makes one system call at a time, in a slot of its own.
+// An external directory, such as a NAS mount. Each method holds one thread slot and makes its system calls sequentially.
 import { constants, promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import { isPlatformError } from '#base/error'
@@ -12,7 +12,7 @@ import { NodeFile } from '../file/node-file.ts'
 const FILE_MODE = 0o660
 const DIRECTORY_MODE = 0o770
 const ABSENT = ['ENOENT', 'ENOTDIR']
-/** Of file systems that have no such call for directories, as SMB and some of FUSE. */
+/** Returned by file systems that cannot fsync a directory, such as SMB and some FUSE drivers. */
 const UNSUPPORTED = ['EINVAL', 'ENOTSUP']
 
 export class NodeDirectory implements OutsideDirectory {
@@ -53,7 +53,7 @@ export class NodeDirectory implements OutsideDirectory {
   entries(path: string, signal: AbortSignal): Promise<readonly DirectoryEntry[]> {
     return this.#call('list', path, signal, async (full) => {
       const entries: DirectoryEntry[] = []
-      // In portions: readdir would hold the loop for a directory of many files.
+      // readdir would block the event loop on a large directory.
       const directory = await files.opendir(full, { bufferSize: 1024 }).catch(ignoring(ABSENT))
       for await (const entry of directory ?? []) entries.push({ name: entry.name, isDirectory: entry.isDirectory() })
       return entries

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests whose bodies and answers are bytes, and may be large.
+// An HTTP client for large binary bodies.
 import { type IncomingMessage, Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
 import type { WebAnswer, WebClient, WebRequest } from '#base/port/backends'
 
-/** A connection that nobody uses is closed before S3 does that, after about 20 s. */
+/** Close idle connections before S3 does, at about 20 s. */
 const POOL = Object.freeze({ keepAlive: true, timeout: 15_000 })
 
 export class NodeWebClient implements WebClient {

@@ -12,7 +12,7 @@ export async function connectRedis({ url, authority }: DatabaseAddress, life: Ab
     RESP: 2,
     disableOfflineQueue: true,
     disableClientInfo: true,
-    // The caller has the deadline.
+    // The caller enforces the deadline.
     commandOptions: { timeout: 0 },
     socket: { reconnectStrategy: false, ...trust },
   })

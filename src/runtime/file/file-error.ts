@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the operating system says about files, in the terms of the error catalogue.
+// Maps file system errors to catalogued error codes.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 
@@ -20,7 +20,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   ENFILE: 'raise the limit on open files of the system',
 }
 
-/** `tried` completes 'cannot …'. `path` is the full one: that is what the reader looks for. */
+/** `operation` completes 'cannot …'. Pass the full path, so that the operator can find the file. */
 export function fileError(tried: string, path: string, cause: NodeJS.ErrnoException): PlatformError {
   const errno = cause.code ?? 'unknown'
   const advice = ADVICE[errno]

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// How large a file system is and how much of it is free. Its counts are in blocks, and the size of a block is not always what Node.js tells: `bsize` is the size that
-// suits reads and writes best. On virtiofs (Docker Desktop) that is 1 MiB, while a block has 4 KiB: free space looked 256 times larger than it was.
+// Measures a file system's size and free space. statfs counts in fundamental blocks, but Node.js reports only `bsize`, the preferred
+// I/O size. On virtiofs (Docker Desktop) these are 4 KiB and 1 MiB, which would overstate free space 256 times.
 import { execFile } from 'node:child_process'
 import { promises as files } from 'node:fs'
 import type { DiskSpace } from '#base/port/disk'
 
-/** Where `bsize` is this, no smaller block has ever been seen. */
+/** A `bsize` up to this is trusted as the block size. */
 const USUAL_BLOCK_BYTES = 4096
 const ANSWER_MS = 5_000
 
-/** What Node.js tells of a file system; versions to come may tell the size of a block too. */
+/** The result of statfs. `frsize` is used if Node.js provides it. */
 export interface FileSystemFigures {
   readonly bsize: number
   readonly frsize?: number
@@ -21,7 +21,7 @@ export class FileSystemSpace {
   readonly #root: string
   readonly #figures: (root: string) => Promise<FileSystemFigures>
   readonly #askSystem: (root: string) => Promise<string>
-  /** Asked for once. */
+  /** Determined once. */
   #blockBytes: Promise<number> | undefined
 
   constructor(root: string, figures: (root: string) => Promise<FileSystemFigures> = files.statfs, askSystem = blockBytesByCommand) {
@@ -41,12 +41,12 @@ export class FileSystemSpace {
     if (frsize !== undefined && frsize > 0) return frsize
     if (bsize <= USUAL_BLOCK_BYTES) return bsize
     const told = Number(await this.#askSystem(this.#root).catch(() => ''))
-    // Too little is the safe side: a disk that is believed to have room runs full.
+    // Underestimating is safer: an overestimate would let the disk fill up.
     return Number.isSafeInteger(told) && told > 0 && told <= bsize ? told : USUAL_BLOCK_BYTES
   }
 }
 
-/** The "fundamental block size" that the command `stat` of Linux knows. Elsewhere `bsize` is that size already. */
+/** Gets the fundamental block size from stat(1) on Linux. Elsewhere `bsize` is already correct. */
 function blockBytesByCommand(root: string): Promise<string> {
   if (process.platform !== 'linux') return files.statfs(root).then(({ bsize }) => String(bsize))
   return new Promise((resolve, reject) => {

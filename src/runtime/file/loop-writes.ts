@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Says when a file is written by the loop itself. Copying a small write into the page cache takes less time than handing it to the thread pool and hearing back, and a
-// lone durable message would wait for two such trips. But a write that the system holds up stops the loop, so only a disk that has just been quick is trusted (D-157).
+// Decides when to write synchronously on the event loop. A small write to the page cache is faster than a round trip through the
+// thread pool, but a stalled write blocks the loop. It is therefore allowed only shortly after a fast sync (D-157).
 
-/** Copying more costs the loop as much as the trip. */
+/** Above this size, the copy costs as much as the round trip. */
 const BYTES_MAX = 32 * 1024
-/** After a slower sync the trip is a small part of the wait anyway. */
+/** With slower syncs, the round trip is negligible. */
 const QUICK_MS = 10
-/** A sync says nothing about the disk for longer, and the end of the file may have left the page cache by then. */
+/** How long a fast sync counts as evidence. Later, the file's tail may have left the page cache. */
 const TRUST_MS = 1_000
-/** How long no file is written by the loop after a write has held it up. */
+/** Cooldown for all files after a write has stalled the loop. */
 const DISTRUST_MS = 60_000
 
 export const NO_TRUST = Number.NEGATIVE_INFINITY
 
-/** One for all files of a disk. */
+/** Shared by all files on a disk. */
 export class LoopWrites {
   readonly now: () => number
   #distrustEndMs = Number.NEGATIVE_INFINITY
@@ -23,19 +23,19 @@ export class LoopWrites {
     this.now = now
   }
 
-  /** A sync has just ended. Returns until when the loop may make the next write of its file. */
+  /** Call after a sync. Returns the time until which the file's next write may be inline. */
   trustAfterSync(beganMs: number): number {
     const nowMs = this.now()
     return nowMs - beganMs <= QUICK_MS ? nowMs + TRUST_MS : NO_TRUST
   }
 
-  /** `trustEndMs`: what `trustAfterSync` has said of the file. */
+  /** `trustEndMs` is the file's last result of `trustAfterSync`. */
   allows(bytes: number, trustEndMs: number): boolean {
     const nowMs = this.now()
     return bytes <= BYTES_MAX && nowMs < trustEndMs && nowMs >= this.#distrustEndMs
   }
 
-  /** A write on the loop has just ended. */
+  /** Call after an inline write. */
   noteWrite(beganMs: number): void {
     const nowMs = this.now()
     if (nowMs - beganMs > QUICK_MS) this.#distrustEndMs = nowMs + DISTRUST_MS

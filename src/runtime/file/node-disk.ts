@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Files below the data directory.
+// The `Disk` port on the local file system.
 import { constants, promises as files } from 'node:fs'
 import * as path from 'node:path'
 import { performance } from 'node:perf_hooks'
@@ -12,7 +12,7 @@ import { NodeFile } from './node-file.ts'
 
 const OPEN_FLAGS = constants.O_RDWR
 const CREATE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL
-/** Data of users is for the user of the server only. */
+/** Only the server's user may access the data. */
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
 
@@ -104,7 +104,7 @@ export class NodeDisk implements Disk {
 
 const errnoOf = (cause: unknown): string | undefined => (cause as NodeJS.ErrnoException).code
 
-/** Creates the missing levels from the top. A name is durable once the directory that holds it is synced (T18). */
+/** Creates missing levels top-down, syncing each parent to make the new entry durable. */
 async function createDirectory(full: string): Promise<void> {
   const missing: string[] = []
   for (let level = full; !(await isDirectory(level)); level = path.dirname(level)) missing.push(level)

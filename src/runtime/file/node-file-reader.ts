@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Files of the administrator, from the file system.
+// Reads operator-managed files, with a size limit.
 import { open, stat } from 'node:fs/promises'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
 import { fileError } from './file-error.ts'
 
-/** Far more than any bundle of certificates. It keeps a wrong path, to a device or a log, from filling the memory. */
+/** Ample for certificate bundles. Prevents a wrong path, such as a device, from exhausting memory. */
 const SIZE_BYTES_MAX = 1024 * 1024
 const CHUNK_BYTES = 256 * 1024
 
@@ -38,7 +38,7 @@ export class NodeFileReader implements FileReader {
     throw new PlatformError(ERROR_CODES.tooLarge, `cannot read ${path}: it has more than ${this.#sizeBytesMax} bytes`, { detail: { path } })
   }
 
-  /** Links are followed: a secret that is mounted into a container is replaced by turning a link. */
+  /** Follows symlinks, because container secrets are rotated by swapping a link. */
   async stamp(path: string): Promise<string | undefined> {
     try {
       const { ino, size, mtimeMs } = await stat(path)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One open file.
+// A `DiskFile` on a Node.js file handle.
 import { type promises, writevSync } from 'node:fs'
 import { byteCountOf, withoutPrefix } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
@@ -14,17 +14,20 @@ export class NodeFile implements DiskFile {
   readonly path: string
   readonly #full: string
   readonly #handle: promises.FileHandle
-  /** Set by the first failed sync. The kernel drops the dirty pages then and reports success the next time (R48), so no later sync may succeed. */
+  /**
+   * The first sync failure. The kernel then drops the dirty pages and would report success next time, so all later syncs must fail
+   * too.
+   */
   #failure: PlatformError | undefined
   readonly #loopWrites: LoopWrites | undefined
-  /** Counts the writes, syncs and truncations that were begun. */
+  /** Writes, syncs and truncations started so far. */
   #begun = 0
-  /** Those that the thread pool has not finished. They hold locks of the file, for which the loop must not wait. */
+  /** Unfinished operations. They hold file locks that an inline write would block on. */
   #underWay = 0
-  /** Until when the loop may make the next write. Only a sync beside which nothing else was done gives such a time. */
+  /** Deadline for the next inline write. Set only by a sync that overlapped no other operation. */
   #trustEndMs = NO_TRUST
 
-  /** Without `loopWrites` every write goes through the thread pool. */
+  /** Without `inlineWrites`, every write uses the thread pool. */
   constructor(path: string, full: string, handle: promises.FileHandle, loopWrites?: LoopWrites) {
     this.#loopWrites = loopWrites
     this.path = path
@@ -90,7 +93,7 @@ export class NodeFile implements DiskFile {
     const number = this.#begin()
     const beganMs = this.#loopWrites?.now() ?? 0
     try {
-      // Writes the size too: POSIX asks of fdatasync all metadata that is needed to read the data back.
+      // fdatasync also persists the size, which POSIX counts as metadata needed to read the data.
       await this.#handle.datasync()
       if (this.#begun === number && this.#underWay === 1) this.#trustEndMs = this.#loopWrites?.trustAfterSync(beganMs) ?? NO_TRUST
     } catch (cause) {
@@ -120,14 +123,14 @@ export class NodeFile implements DiskFile {
     }
   }
 
-  /** Returns the number of what is begun. */
+  /** Returns the operation's sequence number. */
   #begin(): number {
     this.#trustEndMs = NO_TRUST
     this.#underWay++
     return ++this.#begun
   }
 
-  /** Returns how many bytes were written: none when the write is one for the thread pool. */
+  /** Returns the bytes written; 0 if the write must use the thread pool. */
   #writeOnLoop(offset: number, buffers: readonly Buffer[], bytes: number, trustEndMs: number): number {
     const loopWrites = this.#loopWrites
     if (bytes === 0 || loopWrites?.allows(bytes, trustEndMs) !== true) return 0
@@ -145,7 +148,7 @@ export class NodeFile implements DiskFile {
       at += await this.#writeVector(at, buffers.slice(from, from + VECTOR_COUNT_MAX))
   }
 
-  /** Writes all of the buffers; the kernel may take fewer bytes than it is given. Resolves with their length. */
+  /** Continues after short writes. Returns the total length. */
   async #writeVector(offset: number, buffers: Buffer[]): Promise<number> {
     let rest = buffers
     let written = 0
@@ -163,7 +166,7 @@ export class NodeFile implements DiskFile {
   }
 }
 
-/** Each of the buffers, as far as it has some of their first `length` bytes. */
+/** Truncates the buffers to `length` bytes in total. */
 function cutTo(buffers: readonly Buffer[], length: number): Buffer[] {
   let left = length
   return buffers.map((buffer) => {

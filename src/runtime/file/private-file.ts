@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A small file of the user who runs a command, which nobody else may read.
+// A small per-user file of the CLI, readable only by its owner.
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -12,7 +12,7 @@ export class PrivateFile {
   /** Undefined for a user without a home. */
   readonly #path: string | undefined
 
-  /** Below the user's folder for configuration (XDG base directories). */
+  /** The file lives in the XDG configuration directory. */
   constructor(environment: Readonly<Record<string, string | undefined>>, name: string) {
     const home = homeOfUser()
     const folder = environment['XDG_CONFIG_HOME'] || (home && join(home, '.config'))
@@ -20,7 +20,7 @@ export class PrivateFile {
     this.#path = folder ? join(folder, 'robustmq', name) : undefined
   }
 
-  /** Undefined when there is none, or this user may not read it. */
+  /** Undefined if missing or not accessible. */
   async read(): Promise<string | undefined> {
     if (this.#path === undefined) return undefined
     try {
@@ -31,7 +31,7 @@ export class PrivateFile {
     }
   }
 
-  /** Replaces the file as a whole, whatever mode the old one had. */
+  /** Replaces the file atomically and resets its mode. */
   async write(text: string): Promise<void> {
     const path = this.#path
     if (path === undefined)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A large file, read from its beginning to its end.
+// Streams a large file in chunks.
 import { open, stat } from 'node:fs/promises'
 import { fileError } from './file-error.ts'
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// A directory that holds nothing worth keeping.
+// Prepares a scratch directory.
 import { mkdir, rm } from 'node:fs/promises'
 import { fileError } from './file-error.ts'
 
-/** Removes what an earlier process has left there. Rejects as a disk does. */
+/** Creates the directory or deletes its contents. Rejects like `Disk`. */
 export async function emptyDirectory(path: string): Promise<void> {
   try {
     await rm(path, { recursive: true, force: true })

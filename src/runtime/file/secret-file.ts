@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A file with a drawn secret, which several processes may want to create at the same moment.
+// Creates a secret file safely when several processes race to do so.
 import { randomBytes } from 'node:crypto'
 import { constants } from 'node:fs'
 import { access, link, open, rm } from 'node:fs/promises'
@@ -9,11 +9,11 @@ import { fileError } from './file-error.ts'
 const SECRET_BYTES = 32
 
 /**
- * Writes a secret, by default a new one, to `path`, readable by this user only, unless there is a file already. Returns whether it did. The file appears whole, so
- * of several processes one creates it, and all of them read the same secret afterwards.
+ * Atomically creates an owner-only file with `secret`, random by default. Returns false if the file exists, so all racing processes
+ * end up with the same secret.
  */
 export async function createSecretFile(path: string, secret = randomBytes(SECRET_BYTES).toString('base64url')): Promise<boolean> {
-  // Processes in different containers may have the same id.
+  // A pid is not unique across containers.
   const written = `${path}.${randomBytes(8).toString('hex')}`
   try {
     if (await exists(path)) return false

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the process holds of Node.js, by type. The library lists handles six times for each scrape, 80 ms at 14,000 connections; here one list
-// of names serves the six metrics, under 2 ms.
+// Cheaper versions of prom-client's active handle metrics. The library enumerates handles six times per scrape, 80 ms at 14,000
+// connections; one list of resource names takes under 2 ms.
 import { Gauge, type Registry } from 'prom-client'
 
-/** Classes of handles, by the names that Node.js gives their resources. Timers have none. */
+/** Handle class by Node.js resource name. */
 const HANDLES: ReadonlyMap<string, string> = new Map([
   ['TCPSocketWrap', 'Socket'],
   ['PipeWrap', 'Socket'],
@@ -20,9 +20,9 @@ const TIMERS: ReadonlySet<string> = new Set(['Timeout', 'Immediate'])
 type Counts = ReadonlyMap<string, number>
 
 const KINDS = {
-  handles: { help: 'Handles of Node.js', typeOf: (resource: string) => HANDLES.get(resource) },
+  handles: { help: 'Active Node.js handles', typeOf: (resource: string) => HANDLES.get(resource) },
   requests: {
-    help: 'Requests of Node.js under way',
+    help: 'Active Node.js requests',
     typeOf: (resource: string) => (HANDLES.has(resource) || TIMERS.has(resource) ? undefined : resource),
   },
   resources: { help: 'Resources that keep the process running', typeOf: (resource: string) => resource },
@@ -38,7 +38,7 @@ export function exposeActiveResources(registry: Registry): void {
       labelNames: ['type'],
       registers,
       collect() {
-        // A scrape asks the metrics in the order in which they were made.
+        // Metrics are collected in registration order, so the first refreshes the counts.
         if (kind === 'handles') counts = countResources()
         this.reset()
         for (const [type, count] of byType(counts, typeOf)) this.set({ type }, count)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A histogram as Prometheus reads it. Observing costs a short search; the library's own looks labels up and makes objects each time.
+// An allocation-free Prometheus histogram. prom-client's looks up labels and allocates on every observation.
 import type { Histogram } from '#base/port/metrics'
 
 type Labels = Readonly<Record<string, string>>
 
 class BucketCounts implements Histogram {
   readonly #bounds: readonly number[]
-  /** By bucket, each without those before it; the last one has no bound. */
+  /** Non-cumulative counts; the last bucket is +Inf. */
   readonly counts: Float64Array
   sum = 0
 
@@ -46,7 +46,7 @@ export class HistogramFamily {
     return member
   }
 
-  /** Lines of an exposition, the last one ended. */
+  /** Prometheus text format, with a trailing newline. */
   exposition(): string {
     const lines = [`# HELP ${this.#name} ${this.#help}`, `# TYPE ${this.#name} histogram`]
     for (const [labels, { counts, sum }] of this.#members) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How late the loop comes to a timer, under the names of prom-client. Its own timer wakes the process a hundred times a second, which is most of what an idle node
-// costs; this one does so ten times. The period of the timer is not counted as lag.
+// Event-loop lag under prom-client's metric names. The library samples at 100 Hz, which dominates an idle node's CPU time; this
+// samples at 10 Hz and subtracts the period from the lag.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { Gauge, type Registry } from 'prom-client'
 
@@ -27,7 +27,7 @@ export function exposeLoopLag(registry: Registry): void {
   let seconds: Readonly<Record<Figure, number>> | undefined
   const lagOf = (periodNs: number): number => Math.max(0, periodNs / 1e6 - PERIOD_MS) / 1000
   const take = (): void => {
-    // Two scrapes within one period show the same.
+    // No new samples: keep the previous values.
     if (periods.count === 0) return
     const [p50, p90, p99] = [lagOf(periods.percentile(50)), lagOf(periods.percentile(90)), lagOf(periods.percentile(99))]
     seconds = { min: lagOf(periods.min), max: lagOf(periods.max), mean: lagOf(periods.mean), stddev: periods.stddev / 1e9, p50, p90, p99 }
@@ -41,7 +41,7 @@ export function exposeLoopLag(registry: Registry): void {
       help: `${FIGURES[figure]} delay of the event loop since the last scrape.`,
       registers: [registry],
       collect() {
-        // A scrape asks the metrics in the order in which they were made.
+        // Metrics are collected in registration order, so the first takes the snapshot.
         if (figure === 'min') take()
         this.set(seconds?.[figure] ?? 0)
       },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Names of metrics that were released and are replaced: dashboards and alerts go on finding them. A new name leads to its old one.
+// Maps renamed metrics to their released names, which stay exposed for existing dashboards and alerts.
 
 export const FORMER_NAMES: ReadonlyMap<string, string> = new Map([
   ['robustmq_meta_commands_total', 'meta_commands_total'],
@@ -11,7 +11,7 @@ export const FORMER_NAMES: ReadonlyMap<string, string> = new Map([
   ['robustmq_raft_log_index_page_misses_total', 'robustmq_raft_log_index_page_misses'],
 ])
 
-/** Of the library's own metrics, those that list every handle of the process several times; `active-resources` gives them for less. */
+/** prom-client's default metrics that `active-resources` replaces. */
 export const COSTLY_NAMES: readonly string[] = Object.freeze([
   'nodejs_active_handles',
   'nodejs_active_handles_total',

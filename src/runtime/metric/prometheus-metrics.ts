@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metrics for Prometheus on prom-client, which only this folder knows. Counters are plain numbers that are copied at each exposition,
-// so that counting costs an addition; the library's own counter costs fifty times that.
+// The `Metrics` port on prom-client. Counters are plain numbers copied on each scrape, because incrementing the library's counter
+// costs fifty times as much.
 import * as prometheus from 'prom-client'
 import { assert } from '#base/assert'
 import type { Counter, Histogram, LabelledValue, Metrics } from '#base/port/metrics'
@@ -14,7 +14,7 @@ type Labels = Readonly<Record<string, string>>
 
 const NO_LABELS: Labels = Object.freeze({})
 
-/** What is read at an exposition. */
+/** One series, read on each scrape. */
 interface Source {
   readonly labels: Labels
   read(): number
@@ -70,12 +70,11 @@ export class PrometheusMetrics implements Metrics {
     return this.#registry.contentType
   }
 
-  /** The text that a scrape gets. */
   async exposition(): Promise<string> {
     return [await this.#registry.metrics(), ...[...this.#histograms.values()].map((family) => family.exposition())].join('\n')
   }
 
-  /** Under its name, and under the one that it was released with. */
+  /** Also registers the metric's deprecated alias, if any. */
   #declare(kind: 'counter' | 'gauge', name: string, help: string, source: Source): void {
     this.#family(kind, name, help, source.labels).push(source)
     const former = FORMER_NAMES.get(name)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Has V8 optimize a function after about a thousand calls instead of four thousand. Most code on the way of a message runs once for each batch, so a node with light traffic
-// would run it for minutes at half the speed (D-116).
+// Makes V8 optimize functions after about 1,000 calls instead of 4,000. Most of the publish path runs once per batch, so under light
+// traffic it would stay unoptimized, at half speed, for minutes (D-116).
 import { setFlagsFromString } from 'node:v8'
 
-/** Bytes of bytecode that a function runs through before V8 looks at it. A quarter of the usual. */
+/** Bytecode executed before V8 considers optimizing a function: a quarter of the default. */
 const BUDGET = 16_384
 
-/** For a node that has started: the code of the start is not worth it. Only the V8 of Node.js 20 has this flag; later ones count calls, and would complain. */
+/** Call after startup, whose code is not worth optimizing. Only the V8 of Node.js 20 has this flag. */
 export function compileEarly(): void {
   if (process.versions.v8.startsWith('11.')) setFlagsFromString(`--interrupt-budget=${BUDGET}`)
 }

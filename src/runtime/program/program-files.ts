@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the program has beside its code: package.json, the pages of the console, the code of its threads. They are files of the installation, or inside
-// the one file that `npm run package` makes. Their names are those in the installation: 'dist/console/index.html'.
+// Reads the program's assets, such as console pages and thread modules, from the installation or the single binary. Names are relative
+// to the package root: 'dist/console/index.html'.
 import { readFileSync } from 'node:fs'
 import { getRawAsset, isSea } from 'node:sea'
 import type { FileReader } from '#base/port/file-reader'
 import { fileError } from '../file/file-error.ts'
 
-/** Whether the program and Node.js are one executable file. */
 export const isOneFile = isSea
 
-/** The bytes are not to be changed. Throws notFound when the build has not made the file. */
+/** The result must not be modified. Throws notFound if the build lacks the file. */
 export function readProgramFile(name: string): Buffer {
   try {
     return isOneFile() ? Buffer.from(getRawAsset(name) as ArrayBuffer) : readFileSync(locate(name))
@@ -18,13 +17,12 @@ export function readProgramFile(name: string): Buffer {
   }
 }
 
-/** Reads them for those who take a `FileReader`. */
 export const programFiles: FileReader = {
   read: async (name) => readProgramFile(name),
   stamp: async () => undefined,
 }
 
-/** What `Worker` takes for a module of the program: where it is, or its text. */
+/** The argument for `new Worker`: a URL, or source text in the single binary. */
 export const programModule = (name: string): URL | string => (isOneFile() ? readProgramFile(name).toString() : locate(name))
 
 /** This file runs from dist/src/runtime/program. */

@@ -27,7 +27,7 @@ declare module 'level-rocksdb' {
     export interface HandleIterator {
       /** Pairs already fetched, in reverse order: pop gives a key, then its value. Null before the first fetch. */
       readonly cache: Buffer[] | null
-      /** The end came with the last page: `next` does not ask the binding any more. */
+      /** Set once the last page is fetched; `next` then no longer calls the binding. */
       finished: boolean
       /** At the end it calls back without a key. */
       next(callback: (error: Error | null | undefined, key?: Buffer, value?: Buffer) => void): void
@@ -61,5 +61,5 @@ declare module 'level-rocksdb' {
   export = open
 }
 
-/** The native library alone. Imported for its effect: who imports level-rocksdb later gets the same. */
+/** Imported only to load the native library, which level-rocksdb then reuses. */
 declare module 'rocksdb/binding.js'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Loads RocksDB when the first store is opened, not before: the command line must answer where RocksDB cannot be loaded.
+// Loads RocksDB lazily, so that the CLI works on systems where it cannot be loaded.
 //
-// A binary that was compiled here, or marked at the installation, is in build/Release of the rocksdb package and is used as it is. Without it, where
-// install scripts do not run, a marked copy (see rocksdb-elf) is loaded. The one file that `npm run package` makes holds a binary that fits.
+// A binary compiled or patched at install time is in the rocksdb package's build/Release. If install scripts did not run, a patched
+// temporary copy is loaded (see rocksdb-elf). The single binary embeds a working one.
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -22,7 +22,7 @@ interface BinaryFinder {
   resolve(packageDirectory: string): string
 }
 
-/** `directory` takes the copy where the directory for temporary files cannot: it is read-only, full, or holds no programs. */
+/** `directory` is the fallback for the copy if the temporary directory is read-only, full or noexec. */
 export async function loadRocksdb(directory: string): Promise<typeof level> {
   if (isOneFile()) await loadPacked(directory)
   else loadInstalled(directory)
@@ -33,7 +33,7 @@ async function loadPacked(directory: string): Promise<void> {
   try {
     await import('rocksdb/binding.js')
   } catch {
-    // The libraries that check passwords are loaded in the same way, later.
+    // The password hashing addons will need the same fallback later.
     process.env['TMPDIR'] = directory
     await import('rocksdb/binding.js')
   }
@@ -52,7 +52,7 @@ function loadInstalled(directory: string): void {
   })
 }
 
-/** At the installation: puts a marked copy where every start finds it. A no-op where a binary was compiled, or needs no mark. */
+/** Installs a patched copy at install time. Does nothing if the binary needs no patch. */
 export function installMarkedBinary(): void {
   const marked = markedCopy(findBinary())
   if (marked !== undefined) writeLibrary(packageDirectory(), BUILT, marked)
@@ -68,13 +68,13 @@ function findBinary(): string {
     return finder.resolve(packageDirectory())
   } catch (cause) {
     const text =
-      `RocksDB has no ready-made binary for ${process.platform} ${process.arch}. Compile it once, which takes about ten minutes: install python3, make and g++, ` +
+      `RocksDB has no prebuilt binary for ${process.platform} ${process.arch}. Compile it once, which takes about ten minutes: install python3, make and g++, ` +
       `then run: cd ${packageDirectory()} && CXXFLAGS="-include cstdint" npx node-gyp rebuild`
     throw new PlatformError(ERROR_CODES.platformUnsupported, text, { cause: cause as Error })
   }
 }
 
-/** Undefined for a binary that is used as it is: other systems keep the symbols of a library apart, and a compiled one fits. */
+/** Undefined if no patch is needed: the binary was compiled locally, or the platform keeps library symbols separate. */
 function markedCopy(binary: string): Buffer | undefined {
   if (process.platform !== 'linux' || binary.endsWith(BUILT)) return undefined
   return bindToOwnSymbols(readFileSync(binary))

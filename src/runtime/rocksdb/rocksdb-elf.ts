@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes the ready-made RocksDB binary run on every Node.js.
+// Patches the prebuilt RocksDB binary so that it loads on every Node.js version.
 //
-// The binary defines C++ symbols such as those of std::string, and so does the executable of Node.js. The dynamic linker looks for a symbol in the executable first, so that
-// RocksDB gets functions of Node's C++ library, which from Node.js 20.12 and 22 on lay their data out in another way: it aborts while it is loaded. A library that
-// is marked DT_SYMBOLIC is searched first for the symbols it needs itself. Nothing needs the name in its entry DT_SONAME, so that entry makes room for the mark.
+// The binary and the Node.js executable both define C++ symbols such as std::string's. The dynamic linker prefers the executable's,
+// whose data layout differs from Node.js 20.12 and 22 on, so RocksDB aborts on load. DT_SYMBOLIC makes the library prefer its own
+// symbols. It replaces the unused DT_SONAME entry.
 
 const MAGIC = Buffer.from([0x7f, 0x45, 0x4c, 0x46])
 const CLASS_64 = 2
@@ -16,7 +16,7 @@ const SEGMENT_DYNAMIC = 2
 const ENTRY_BYTES = 16
 const TAG = Object.freeze({ end: 0n, soname: 14n, symbolic: 16n })
 
-/** The library with the mark. Undefined when it is not a 64-bit ELF library with a name, and so not the binary that this is for. */
+/** Returns the patched library; undefined unless it is a 64-bit ELF library with a soname. */
 export function bindToOwnSymbols(library: Buffer): Buffer | undefined {
   const entries = dynamicEntries(library)
   if (entries === undefined) return undefined
@@ -34,7 +34,7 @@ export function bindToOwnSymbols(library: Buffer): Buffer | undefined {
   return marked
 }
 
-/** Where the dynamic section is, wholly inside the file. */
+/** The bounds-checked range of the dynamic section. */
 function dynamicEntries(library: Buffer): { readonly from: number; readonly to: number } | undefined {
   if (library.length < HEADER_BYTES || !library.subarray(0, 4).equals(MAGIC)) return undefined
   if (library[4] !== CLASS_64 || library[5] !== LITTLE_ENDIAN || library.readUInt16LE(16) !== TYPE_SHARED_LIBRARY) return undefined

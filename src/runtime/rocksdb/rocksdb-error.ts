@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What RocksDB says, in the terms of the error catalogue. It says it in words only.
+// Maps RocksDB errors, which have only a message, to catalogued error codes.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
 const ADVICE =
   'keep a copy of the directory, check the disk, and restore the data of this node from a backup, or remove the node from its cluster and let it join as a new one'
 
-/** `found` completes 'the stored data is damaged (…)'. */
+/** `found` describes the corruption. */
 export function storeDamaged(directory: string, found: string, cause?: Error): PlatformError {
-  const message = `the stored data in ${directory} is damaged (${found}): ${ADVICE}`
+  const message = `the stored data in ${directory} is corrupt (${found}): ${ADVICE}`
   return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory }, cause })
 }
 
-/** `tried` completes 'cannot …'. */
+/** `operation` completes 'cannot …'. */
 export function storeError(directory: string, tried: string, cause: Error): PlatformError {
   if (isPlatformError(cause)) return cause
   const words = cause.message
@@ -27,7 +27,7 @@ export function storeError(directory: string, tried: string, cause: Error): Plat
   if (/no space left|disk quota exceeded/i.test(words)) {
     return new PlatformError(ERROR_CODES.diskFull, `cannot ${tried} ${directory}: the disk is full, free space or enlarge it`, options)
   }
-  // Only RocksDB creates and deletes its files, and it tells from its manifest which ones there are: a missing one was taken away.
+  // A file that the manifest lists can only be missing if something else deleted it.
   if (/^Corruption/i.test(words) || /^IO error:.*No such file or directory/s.test(words)) return storeDamaged(directory, words, cause)
   return new PlatformError(ERROR_CODES.diskFailed, `cannot ${tried} ${directory}: ${words}`, options)
 }

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is checked of a store before it is used: that its files are there, that it is of this format, and that no write in it is gone.
+// Startup checks of a store: its files exist, its format is supported, and no write is missing.
 //
-// Below the reserved prefix are owners' keys. Under it: `format`, u32, written by the first write of a store and never changed, and the chain. Both carry
-// the checksum of all values, as does `border`, which is never read and may be missing. A change of any of this takes another number, and reads the mark as it is here.
+// Application keys sort before the reserved prefix. Reserved keys are `format` (u32, written once on creation), the write chain, and
+// `border` (optional, never read). All have the usual value checksum. Any change needs a new format number and must keep `format`
+// readable.
 import { readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
 import type level from 'level-rocksdb'
@@ -15,7 +16,7 @@ import { CHAIN_RANGE, chainKey, chainNumberOf, linkOperation, RESERVED_PREFIX } 
 const FORMAT = 1
 const FORMAT_KEY = Buffer.concat([RESERVED_PREFIX, Buffer.from('format')])
 const FIRST_NUMBER = 1
-/** The binding takes an empty bound for no bound. */
+/** The binding treats an empty bound as unbounded. */
 const OWNED_RANGE: KeyRange = { gte: Buffer.alloc(0), lt: RESERVED_PREFIX }
 const FETCH_BYTES = 4096
 
@@ -26,7 +27,7 @@ export async function requireFiles(directory: string): Promise<void> {
   const names = await readdir(directory).catch((): readonly string[] => [])
   if (names.includes('CURRENT')) return
   for (const name of names) {
-    // A first start that was interrupted leaves neither tables nor records in a log.
+    // An interrupted first start leaves no tables and only empty logs.
     if (!/\.(sst|log)$/.test(name) || (await stat(path.join(directory, name))).size === 0) continue
     throw storeDamaged(directory, `the file CURRENT is missing, but there is ${name}`)
   }

@@ -1,34 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
-// Ends the process when the store can't be trusted any more: when it returns what was not written, or does not return.
+// A watchdog that stops the process when the store returns corrupt data or hangs.
 //
-// When a flush fails, RocksDB tries it again for ever and holds back all writes meanwhile: no error reaches a caller (R48). So every call has a deadline.
-// The deadline is extended while a lack of disk space explains the stall, since RocksDB goes on by itself when space returns.
+// RocksDB retries a failed flush forever and stalls writes without reporting an error, so every call has a deadline. The deadline is
+// extended while low disk space explains the stall, since RocksDB recovers once space is freed.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import { storeDamaged, storeError } from './rocksdb-error.ts'
 import { unsealValue } from './rocksdb-value.ts'
 
-/**
- * Writes wait for flushes and compactions, which on a slow disk take many seconds by right: two memtables of 64 MiB at 5 MB/s are 27 s.
- */
+/** Writes may legitimately wait for flushes on a slow disk: two 64 MiB memtables at 5 MB/s take 27 s. */
 const ANSWER_MS = 30_000
-/** Parts of the deadline. A call is late when it has seen this many beginnings of a part: it is reported after one part more at the latest. */
+/** Timer ticks per deadline. A late call is detected within one more tick. */
 const PARTS = 4
-/** Of a key, in a message. */
 const KEY_BYTES_SHOWN = 32
 
 export interface StoreGuardOptions {
   readonly clock: Pick<Clock, 'after'>
-  /** Ends the process (R48). */
+  /** Stops the process. */
   readonly crash: (reason: Error) => void
-  /** Time for which a call may take; 30 s by default. */
+  /** Deadline per call; 30 s by default. */
   readonly answerMs?: number
-  /** Keys whose damage is for the reader alone to deal with: what is in other values does not rest on theirs. None by default. */
+  /** Selects keys on which no other data depends. Their corruption fails only the read. None by default. */
   readonly isolates?: (key: Buffer) => boolean
 }
 
-/** The part of the deadline in which a call began. */
+/** The tick in which a call started. */
 export type CallSlot = number
 
 export class StoreGuard {
@@ -38,11 +35,11 @@ export class StoreGuard {
   readonly #answerMs: number
   readonly #isolates: (key: Buffer) => boolean
   readonly #lacksSpace: (() => Promise<boolean>) | undefined
-  /** Parts that must still pass with enough disk space before a late call is a failure. */
+  /** Ticks that must pass with enough disk space before a late call is fatal. */
   #graceParts = 0
   /**
-   * Calls under way by the part in which they began, as a ring. Parts are counted, not read from a clock: a process that was stopped for an hour has
-   * seen one part go by, and its calls are given the others to end in.
+   * A ring of in-flight call counts by start tick. Counting ticks instead of time means that a suspended process does not time out on
+   * resume.
    */
   readonly #calls = new Array<number>(PARTS + 1).fill(0)
   #slot: CallSlot = 0
@@ -63,7 +60,7 @@ export class StoreGuard {
     this.#arm()
   }
 
-  /** Of a store that has failed nothing is served, while the process ends. */
+  /** A failed store serves nothing while the process exits. */
   requireSound(): void {
     if (this.#failure !== undefined) throw this.#failure
   }
@@ -81,14 +78,14 @@ export class StoreGuard {
     this.#timer?.cancel()
   }
 
-  /** The error of a call, for its caller. Damage ends the process, unless the call was for isolated `keys` only: it is never retried (E6). */
+  /** Converts a call's error. Corruption is never retried, and is fatal unless all `keys` are isolated. */
   error(tried: string, cause: Error, keys: readonly Buffer[] = []): PlatformError {
     const error = storeError(this.directory, tried, cause)
     if (error.code !== ERROR_CODES.dataDamaged || (keys.length > 0 && keys.every(this.#isolates))) return error
     return this.fail(error)
   }
 
-  /** The value as its owner wrote it. Throws dataDamaged when it is not that, and ends the process, unless the key is isolated. */
+  /** Verifies and strips the checksum. A mismatch throws dataDamaged, and is fatal unless the key is isolated. */
   unseal(key: Buffer, stored: Buffer): Buffer {
     const value = unsealValue(key, stored)
     if (value !== undefined) return value
@@ -111,14 +108,14 @@ export class StoreGuard {
   }
 
   async #extendIfFull(): Promise<void> {
-    // A disk that cannot be measured explains nothing.
+    // No extension if free space cannot be measured.
     if (await this.#lacksSpace?.().catch(() => false)) this.#graceParts = PARTS
   }
 
   #silent(): PlatformError {
     const text =
       `the store in ${this.directory} has not answered for ${this.#answerMs / 1000} s: the disk is far too slow, or it failed a flush of the store, ` +
-      'which then writes nothing any more; check the disk (the log of the system tells of I/O errors) and start again'
+      'which blocks all writes; check the disk and the system log for I/O errors, then restart'
     return new PlatformError(ERROR_CODES.diskFailed, text, { detail: { directory: this.directory } })
   }
 

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// A consistent view of a range of the store.
+// Iterates over a snapshot of a key range.
 import type level from 'level-rocksdb'
 import { assert } from '#base/assert'
 import type { KvIterator, KvPair } from '#base/port/kv'
 import { storeError } from './rocksdb-error.ts'
 import type { StoreGuard } from './rocksdb-guard.ts'
 
-/** Says what is thought of a pair, and of a failure. */
+/** Decides how checksum mismatches and read errors are handled. */
 export interface PairJudge {
   unseal(key: Buffer, stored: Buffer): Buffer
   error(tried: string, cause: Error): Error
 }
 
-/** A last page of fewer bytes is left to the garbage collector. */
+/** A smaller final page is left to the garbage collector. */
 const PAGE_BYTES_LEFT_MAX = 16 * 1024
 
 export class RocksdbIterator implements KvIterator {
@@ -25,13 +25,12 @@ export class RocksdbIterator implements KvIterator {
   #pairsLeft: number
   /** The range has no more pairs. */
   #isExhausted = false
-  /** Of the page that was fetched last, as far as it was taken. */
+  /** Bytes consumed from the current page. */
   #pageBytes = 0
-  /** The call under way, if any. */
   #reading: Promise<readonly KvPair[]> | undefined
   #closed: Promise<void> | undefined
 
-  /** Is in `siblings` until it is closed. `limit` and `reverse`: those of the source. */
+  /** Stays in `siblings` until closed. `limit` and `reverse` must match those of `source`. */
   constructor(
     guard: StoreGuard,
     source: level.HandleIterator,
@@ -72,7 +71,7 @@ export class RocksdbIterator implements KvIterator {
   }
 
   async #end(): Promise<void> {
-    // How the read ended is its caller's concern.
+    // The read's own caller handles its failure.
     if (this.#reading !== undefined) await Promise.allSettled([this.#reading])
     if (this.#pageBytes > PAGE_BYTES_LEFT_MAX && (this.#pairsLeft === 0 || this.#isExhausted)) await this.#dropPage()
     await new Promise<void>((resolve, reject) => {
@@ -81,7 +80,7 @@ export class RocksdbIterator implements KvIterator {
     this.#siblings.delete(this)
   }
 
-  /** Takes what is fetched without a trip, or a tick, for each pair. */
+  /** Takes prefetched pairs directly from the binding's cache, which avoids a tick per pair. */
   #drain(pairs: KvPair[], count: number): void {
     const cache = this.#source.cache
     if (cache === null) return
@@ -109,10 +108,11 @@ export class RocksdbIterator implements KvIterator {
   }
 
   /**
-   * The binding keeps its copy of a page until the next one is read, or until the object is collected, and V8 does not know of those bytes: a reader of
-   * large values gathers hundreds of MiB between two collections. Behind the last pair another read finds nothing, and frees the page. How it ends does not
-   * matter. The wrapper would not ask the binding when the end came with the page: it is made to forget that. Forwards there is always a key to step on
-   * from, that of the chain; backwards there may be none, which the binding does not check.
+   * Frees the binding's native copy of the last page by reading past the end. V8 does not account for that memory, so hundreds of MiB
+   * could otherwise accumulate between collections.
+   *
+   * Clearing `finished` forces the wrapper to call the binding. That is safe only forwards, where the chain key always follows;
+   * backwards there may be no key, which the binding does not check.
    */
   async #dropPage(): Promise<void> {
     if (!this.#reverse) this.#source.finished = false

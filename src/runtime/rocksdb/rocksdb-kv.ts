@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The key-value store of a node on RocksDB. It is opened through level-rocksdb, and used without that wrapper, which would encode every key and copy
-// every operation. RocksDB is trusted with nothing: a chain through all writes shows those that are gone, a checksum on each value those that changed.
+// The `Kv` port on RocksDB. level-rocksdb only opens the store, since its wrapper would encode every key and copy every operation. A
+// write chain detects lost writes, and per-value checksums detect corruption.
 //
-// RocksDB cannot be kept from meeting a full disk: its own compactions take any amount of space for a moment. It cannot continue its log after a failed
-// write either, so the database is reopened, as a restart would do, and the write is repeated. Reads go on until there is space for that.
+// Compactions can fill the disk at any time, and RocksDB cannot continue its log after a failed write. The database is therefore
+// reopened once there is space, and the write is retried. Reads continue meanwhile.
 import * as path from 'node:path'
 import type level from 'level-rocksdb'
 import { assert, must } from '#base/assert'
@@ -24,13 +24,13 @@ import { RocksdbWriter } from './rocksdb-writer.ts'
 const MIB = 1024 * 1024
 const OPEN_OPTIONS = { cacheSize: 8 * MIB, compression: true } as const
 const BUFFER_BYTES = 8 * MIB
-/** Where the process has descriptors enough. */
+/** The default when descriptors are plentiful. */
 const TABLES_OPEN_MAX = 1000
 
 export interface RocksdbOptions extends StoreGuardOptions {
   /** Tables that stay open; others are opened when they are read. */
   readonly tablesOpenMax?: number
-  /** Of writes that are in no table yet: the size of a new table, and about that of each file of the store's log. */
+  /** Memtable size, which also determines the size of new tables and log files. */
   readonly bufferBytes?: number
   /** With this, writes wait on a full disk instead of failing. */
   readonly space?: StoreSpace
@@ -56,7 +56,7 @@ const SCAN_POLL_MS = 5
 const FLUSH_BYTES = 4 * BUFFER_BYTES
 const COMPACTION_BYTES_MAX = 2048 * MIB
 
-/** Pairs of a scan that names no limit. */
+/** Default scan limit. */
 const SCAN_COUNT = 1000
 /** Bytes that one trip to the thread pool brings back. */
 const FETCH_BYTES = 64 * 1024
@@ -90,8 +90,8 @@ export class RocksdbKv implements Kv {
   }
 
   /**
-   * Opens or creates the store; the parent directory must exist. Rejects with platformUnsupported, dataLocked, dataDamaged, dataVersion, diskFull or
-   * diskFailed. Later, `crash` is told of damage (E6), and of a call that has no answer in time.
+   * Opens or creates the store; the parent directory must exist. Rejects with platformUnsupported, dataLocked, dataDamaged,
+   * dataVersion, diskFull or diskFailed. Later corruption and timeouts go to `crash`.
    */
   static async open(directory: string, given: RocksdbOptions): Promise<RocksdbKv> {
     await requireFiles(directory)
@@ -152,14 +152,14 @@ export class RocksdbKv implements Kv {
 
   #iterate(range: KvRange, judge?: PairJudge): KvIterator {
     this.#requireUsable()
-    // The binding takes an empty bound for no bound. No key is below the empty one.
+    // The range is empty, but the binding would treat an empty bound as unbounded.
     if (range.lt.length === 0 || range.limit === 0) return NO_PAIRS
     const { gte, lt, reverse = false, limit = LIMIT_NONE } = range
     const source = this.#handle.iterator({ gte, lt, reverse, limit, highWaterMark: FETCH_BYTES })
     return new RocksdbIterator(this.#guard, source, this.#iterators, limit, reverse, judge)
   }
 
-  /** The deadline of calls is not for this one: it may have gigabytes to go through. */
+  /** Exempt from the watchdog, since it may rewrite gigabytes. */
   async compact({ gte, lt }: KvRange): Promise<void> {
     if (this.#reopening !== undefined) await this.#reopening
     this.#requireUsable()
@@ -173,7 +173,7 @@ export class RocksdbKv implements Kv {
     return this.#tableBytes
   }
 
-  /** Waits for the calls that are under way. Harmless when repeated. */
+  /** Waits for in-flight calls. Idempotent. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -208,7 +208,7 @@ export class RocksdbKv implements Kv {
   async #replaceDatabase(written: number): Promise<void> {
     await Promise.all(Array.from(this.#views, (view) => view.detach()))
     while (this.#iterators.size > 0) await sleep(this.#options.clock, SCAN_POLL_MS)
-    // The binding itself waits for gets and compactions that are under way.
+    // The binding itself waits for in-flight gets and compactions.
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
     const { database, chainNumber } = await openWhenSpace(this.#directory, this.#options, [])
     this.#database = database

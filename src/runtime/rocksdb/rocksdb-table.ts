@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks the blocks of RocksDB's tables against their checksums before a store is used.
 //
-// The binding opens iterators with `verify_checksums = false`. A damaged value is found by its own checksum (rocksdb-value.ts), but a damaged key is not:
-// it leaves the range that is read, with up to fifteen that share its beginning, and nobody misses them. A compaction that meets such a block would
-// fail for ever and hold back all writes. So the blocks are read once at the start.
+// The binding's iterators use `verify_checksums = false`. Value checksums (rocksdb-value.ts) cannot catch a corrupt key that falls out
+// of the scanned range, along with up to fifteen keys that share its prefix. A compaction of such a block would also fail forever and
+// stall writes. So blocks are verified once at startup.
 //
 //   table  := block* , with the index among the last, then the footer
 //   block  := contents | compression u8 (0 none, 1 snappy) | masked CRC-32C of both u32 LE; a handle counts the contents only
@@ -21,7 +21,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { runSync } from '#base/pace/slicer'
 import { storeDamaged } from './rocksdb-error.ts'
 
-/** A start reads no more than this, newest tables first; later ones are read by compactions, which verify. Takes about 3 s from a fast disk. */
+/** Startup budget, newest tables first: about 3 s on a fast disk. Compactions verify the rest. */
 const CHECKED_BYTES_MAX = 1024 * 1024 * 1024
 const READ_BYTES = 1024 * 1024
 const FOOTER_BYTES = 53
@@ -49,10 +49,7 @@ export async function listTables(directory: string): Promise<readonly string[]> 
     .reverse()
 }
 
-/**
- * `names` are the tables that were there before the store was opened: those that are left are in use, because RocksDB has removed the others. Rejects
- * with dataDamaged. A table that a compaction takes away meanwhile is passed over.
- */
+/** `names` was listed before the store opened. Tables that RocksDB has since removed are skipped. Rejects with dataDamaged. */
 export async function checkTables(directory: string, names: readonly string[]): Promise<void> {
   let checkedBytes = 0
   for (const name of names) {
@@ -78,17 +75,17 @@ async function checkTable(directory: string, name: string, size: number): Promis
   }
 }
 
-/** What is wrong with a table, or undefined. Of a table of another format nothing is said. */
+/** Describes the corruption, if any. Tables in an unknown format pass. */
 async function findDamage(file: FileHandle, size: number): Promise<string | undefined> {
   if (size < FOOTER_BYTES) return 'the file is too short for a table'
   const footer = await readAt(file, size - FOOTER_BYTES, FOOTER_BYTES)
-  if (footer === undefined || footer.readBigUInt64LE(MAGIC_AT) !== MAGIC) return 'the footer is damaged'
+  if (footer === undefined || footer.readBigUInt64LE(MAGIC_AT) !== MAGIC) return 'the footer is corrupt'
   if (footer[0] !== CHECKSUM_CRC32C) return undefined
   const handle = tryParse(footer.subarray(HANDLES_AT, VERSION_AT), (reader) => {
     readHandle(reader) // The metaindex.
     return readHandle(reader)
   })
-  if (handle === undefined || !fits(handle, size)) return 'the footer is damaged'
+  if (handle === undefined || !fits(handle, size)) return 'the footer is corrupt'
   const block = await readAt(file, handle.offset, handle.size + TRAILER_BYTES)
   if (block === undefined || !isSound(block, 0, handle.size)) return `the index at byte ${handle.offset} does not match its checksum`
   const index = contentsOf(block, handle.size)
@@ -128,13 +125,13 @@ function isSound(bytes: Buffer, start: number, length: number): boolean {
   return bytes.readUInt32LE(start + length + 1) === masked
 }
 
-/** Undefined for a compression that is not known here. */
+/** Undefined for an unknown compression type. */
 function contentsOf(block: Buffer, size: number): Buffer | undefined {
   if (block[size] === 0) return block.subarray(0, size)
   return block[size] === SNAPPY ? decompress(block.subarray(0, size)) : undefined
 }
 
-/** The blocks of data, in their order. Undefined when the index is laid out in a way that is not known here. */
+/** The data block handles in file order; undefined for an unknown index layout. */
 function handlesIn(index: Buffer, bare: boolean): readonly BlockHandle[] | undefined {
   const end = index.length - 4 - 4 * index.readUInt32LE(index.length - 4)
   return tryParse(index.subarray(0, Math.max(0, end)), (reader) => {

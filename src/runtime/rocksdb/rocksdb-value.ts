@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stored values: the bytes of the owner, then the CRC-32C of key and value, u32 big-endian.
+// Stored value format: the value, then the CRC-32C of key and value as a big-endian u32.
 //
-// The blocks of RocksDB have checksums of their own, but the binding opens iterators with `verify_checksums = false`, so a damaged block would be served.
-// The key is summed too: a value that is found under another key is damage as well.
+// The binding's iterators skip RocksDB's block checksums. Including the key also detects a value under the wrong key.
 import { crc32c } from '#base/binary/crc32c'
 
 const CHECKSUM_BYTES = 4
 
-/** Bytes of a sealed value. */
 export const sealedSize = (value: Buffer): number => value.length + CHECKSUM_BYTES
 
 export const sealValue = (key: Buffer, value: Buffer): Buffer => sealInto(Buffer.allocUnsafe(sealedSize(value)), 0, key, value)
 
-/** Seals a value at `at` of `room`; returns that part of it. */
+/** Writes the value and its checksum into `target` at `at`, and returns that range. */
 export function sealInto(room: Buffer, at: number, key: Buffer, value: Buffer): Buffer {
   const stored = room.subarray(at, at + sealedSize(value))
   stored.set(value)
@@ -20,7 +18,7 @@ export function sealInto(room: Buffer, at: number, key: Buffer, value: Buffer): 
   return stored
 }
 
-/** The bytes that were sealed under that key, not copied, or undefined when these are others. */
+/** A view of the value, or undefined on a checksum mismatch. */
 export function unsealValue(key: Buffer, stored: Buffer): Buffer | undefined {
   const length = stored.length - CHECKSUM_BYTES
   if (length < 0 || stored.readUInt32BE(length) !== crc32c(stored, crc32c(key), 0, length)) return undefined

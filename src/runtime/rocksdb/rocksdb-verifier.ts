@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Judges the pairs that a verification reads: what is damaged is noted, and the process goes on, since nobody has asked for the value.
+// Collects corrupt keys during a scrub. Corruption is not fatal here, because no caller depends on the values.
 import type { KvVerification } from '#base/port/kv'
 import { storeError } from './rocksdb-error.ts'
 import type { PairJudge } from './rocksdb-iterator.ts'
@@ -26,12 +26,12 @@ export class PairVerifier implements PairJudge {
     return storeError(this.#directory, tried, cause)
   }
 
-  /** `last`: the key behind which there may be more. */
+  /** `last` is the final key read, if more may follow. */
   result(last: Buffer | undefined): KvVerification {
     return { bytes: this.#bytes, next: last && after(last), damaged: this.#damaged }
   }
 
-  /** The store itself could not read on. `from`: where the range begins. */
+  /** The result when RocksDB could not continue. `from` is the start of the range. */
   cutShort(from: Buffer): KvVerification {
     const at = this.#last === undefined ? from : after(this.#last)
     return { bytes: this.#bytes, next: undefined, damaged: [...this.#damaged, at] }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The writes of the store, one at a time, each a link of a chain.
+// Serializes writes and chains them so that lost writes are detectable.
 //
-// The binding opens RocksDB with `paranoid_checks = false`: at a start a damaged record of its log is skipped, and the records after it are applied. One
-// flipped bit would lose acknowledged writes without a word. So each write puts the key of its number and deletes the key of the number before, in its
-// own batch. A store that has lost none has one such key. A lost write leaves the key before it for ever, since only that write would have deleted
-// it: two keys are a gap. (A lost end is no gap; whoever had it synced keeps the index of what was applied in it, and misses that.)
+// The binding sets `paranoid_checks = false`, so recovery silently skips a corrupt WAL record and applies later ones. To detect that,
+// write n atomically puts chain key n and deletes key n - 1. An intact store has exactly one chain key; a skipped write leaves two. A
+// lost tail leaves no gap, but shows as a lower applied index.
 //
-// The chain orders writes only when they reach RocksDB in order, one after the other. What arrives during a write goes into the next one, as a whole.
+// The chain needs one write in flight at a time. Batches that arrive meanwhile are merged into the next write.
 import type level from 'level-rocksdb'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { PlatformError } from '#base/error'
@@ -15,20 +14,20 @@ import type { KvOperation } from '#base/port/kv'
 import type { StoreGuard } from './rocksdb-guard.ts'
 import { sealedSize, sealInto, sealValue } from './rocksdb-value.ts'
 
-/** Owners' keys begin with a group number, far below these bytes. */
+/** Application keys start with a group number and sort far below this prefix. */
 export const RESERVED_PREFIX = Buffer.from('ffffffff', 'hex')
 const CHAIN_PREFIX = Buffer.concat([RESERVED_PREFIX, Buffer.from('chain/')])
 const NUMBER_BYTES = 8
 export const CHAIN_RANGE = { gte: chainKey(0), lt: Buffer.concat([RESERVED_PREFIX, Buffer.from('chain0')]) } as const
 /**
- * Stands between owners' keys and the chain. The binding gives RocksDB no upper bound, so a scan ends only at a key that exists: without this one, a scan
- * behind the last owner's key would step over the deleted link of every recent write.
+ * A sentinel between application keys and the chain. The binding passes no upper bound to RocksDB, so without it a scan past the last
+ * application key would step over the tombstone of every recent chain key.
  */
 const BORDER_KEY = Buffer.concat([RESERVED_PREFIX, Buffer.from('border')])
 
-/** A write takes no more batches when it has reached this size: it bounds what one write adds to the latency of the next. */
+/** Merging stops at this size, which bounds the latency added to the next write. */
 const WRITE_BYTES_MAX = 1024 * 1024
-/** Larger batches are sealed in memory of their own. */
+/** Larger batches get their own allocation. */
 const ROOM_BYTES = 512 * 1024
 const NOTHING = Buffer.alloc(0)
 
@@ -47,16 +46,16 @@ export class RocksdbWriter {
   #handle: level.Handle
   readonly #reopen: Reopen | undefined
   readonly #guard: StoreGuard
-  /** In the order in which they were given. Bounded by what its owners have in flight. */
+  /** FIFO queue, bounded by the callers' in-flight limits. */
   #waiting: WaitingBatch[] = []
   #isWriting = false
   #chainNumber: number
   #chainKey: Buffer
-  /** It is put by the first write after each start: stores of earlier versions have none. */
+  /** Written once after each start, because stores from older versions lack it. */
   #hasBorder = false
-  /** Of the first write that failed: whether it is in the log is unknown, so nothing may be put after it (R48). */
+  /** The first write failure. That write's durability is unknown, so no write may follow it. */
   #failure: PlatformError | undefined
-  /** Where the values of a batch are sealed that is written at once: it is not reused before that write has ended. */
+  /** Reusable buffer for a batch that is submitted immediately. In use until that write completes. */
   readonly #room = Buffer.allocUnsafeSlow(ROOM_BYTES)
   #last: Promise<void> = Promise.resolve()
 
@@ -69,7 +68,7 @@ export class RocksdbWriter {
     this.#chainKey = chainKey(chainNumber)
   }
 
-  /** An empty batch is written too: its link has all before it synced, when it is synced. The keys must not change until it is done. */
+  /** An empty batch is written too, so that it can sync earlier ones. Keys must not change until it resolves. */
   write(batch: readonly KvOperation[], sync: boolean): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     const operations: level.Operation[] = []
@@ -94,7 +93,7 @@ export class RocksdbWriter {
     return done
   }
 
-  /** When all writes that were given have ended, well or not. */
+  /** Resolves when all queued writes have settled. */
   async settled(): Promise<void> {
     await Promise.allSettled([this.#last])
   }

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Binds a server of Node.js to an address of this machine.
+// Binds a Node.js server and reports its errors.
 import type { Server } from 'node:net'
 import { joinAddress, listenError } from '#base/address'
 import type { Logger } from '#base/port/logger'
 import { Complaint } from '../complaint.ts'
 
-/** Connections that the kernel completes while the loop is busy; the system may cap it lower (somaxconn). */
+/** The listen backlog; somaxconn may lower it. */
 const BACKLOG_COUNT = 4096
-/** A failing accept fails for every connection of a flood: one line in this time says it. */
+/** During a connection flood, every accept may fail. */
 const COMPLAINT_MS_MIN = 1000
 const ADVICE = 'raise the limit on open files (ulimit -n)'
 
-/** Accepting has failed, most often because the process has no file descriptor left. The listener goes on. */
+/** Logs accept failures, usually from descriptor exhaustion. The listener keeps running. */
 export class AcceptFailures {
   readonly #complaint: Complaint
 
@@ -25,7 +25,7 @@ export class AcceptFailures {
   }
 }
 
-/** Resolves with the address; with port 0 it has the one that the system chose. Rejects with addressInUse or configInvalid. */
+/** Resolves with the bound address, including an ephemeral port. Rejects with addressInUse or configInvalid. */
 export function bindServer(server: Server, { host, port }: { readonly host: string; readonly port: number }, failures: AcceptFailures) {
   return new Promise<string>((resolve, reject) => {
     let address = joinAddress(host, port)

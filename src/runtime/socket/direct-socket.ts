@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads and writes a socket between nodes without the buffers and callbacks of its stream, where the socket has no TLS.
+// Reads and writes a plain TCP peer socket directly, bypassing Node's stream layer.
 import type { Socket } from 'node:net'
 import type { Gathered } from '#base/binary/gathered'
 import { descriptorOf, writeAtOnce } from './socket-descriptor.ts'
@@ -22,7 +22,7 @@ class DirectSocket {
     if (!('encrypted' in this.#socket)) readShared(this.#socket, sharedReader(onData))
   }
 
-  /** Returns how many of the bytes have left. */
+  /** Returns the number of bytes written. */
   write(bytes: Gathered): number {
     return this.#socket.writable && this.#socket.writableLength === 0 ? writeAtOnce(this.#descriptor, bytes) : 0
   }

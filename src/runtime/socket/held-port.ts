@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells a port that a process listens at from one that is only the near end of a connection of this machine. Systems give out ports from 32768 on,
-// the default of http_port among them, and keep each for up to a minute after its connection.
+// Distinguishes a port with a listener from one held by an outgoing connection. The default http_port lies in the ephemeral range,
+// where a port stays taken for up to a minute after its connection closes.
 import { connect } from 'node:net'
 
 export function nobodyListens(host: string, port: number): Promise<boolean> {

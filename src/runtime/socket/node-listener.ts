@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A listener on a port of this machine. Below are TCP or TLS, above them bare MQTT or WebSocket, in all four combinations.
+// A listener for TCP or TLS, each with or without WebSocket.
 
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -45,7 +45,7 @@ export class NodeListener implements Listener {
     this.#address = joinAddress(options.host, options.port)
   }
 
-  /** With port 0 the one that the system chose, once started. */
+  /** After `start`, includes the ephemeral port chosen for port 0. */
   get address(): string {
     return this.#address
   }
@@ -63,7 +63,7 @@ export class NodeListener implements Listener {
     this.#server.emit('connection', socket)
   }
 
-  /** The server's own 'close' would wait for the last channel; the port is free when `close` returns. */
+  /** Does not await the server's 'close' event, which waits for all channels. The port is released immediately. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#webSocket?.stop()
@@ -71,10 +71,10 @@ export class NodeListener implements Listener {
   }
 
   setTls(tls: TlsMaterial): void {
-    must(this.#tls, 'only a listener with TLS shows certificates').setTls(tls)
+    must(this.#tls, 'only a listener with TLS has certificates').setTls(tls)
   }
 
-  /** Serves what `take` brings, and binds no port. */
+  /** Starts serving sockets passed to `take`, without binding a port. */
   serve(accept: (channel: Channel) => ChannelHandler): void {
     const tls = this.#tls
     const begin = (socket: Socket): void => (tls === undefined ? this.#open(socket, undefined, accept) : tls.take(socket))
@@ -96,7 +96,7 @@ export class NodeListener implements Listener {
     return isAdmitted
   }
 
-  /** The socket is ready for what is spoken on it. */
+  /** Called after the PROXY header and the TLS handshake. */
   #open(socket: Socket, certificate: ClientCertificate | undefined, accept: (channel: Channel) => ChannelHandler): void {
     // A handshake may end after the listener has been stopped.
     if (this.#isStopped) socket.destroy()

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Listeners on the addresses of this machine.
+// The `Network` port for a process that serves its own connections.
 import type { Logger } from '#base/port/logger'
 import type { Listener, ListenOptions, Network } from '#base/port/network'
 import { NodeListener } from './node-listener.ts'
 import { SocketCount } from './socket-count.ts'
 
-/** Sockets that are no channel. */
+/** Reserve for sockets that are still in a handshake or about to be refused. */
 const PASSING_MAX = 64
 
 export class NodeNetwork implements Network {
@@ -13,11 +13,10 @@ export class NodeNetwork implements Network {
   readonly #logger: Logger
   readonly #sockets: SocketCount
 
-  /** `socketsMax`: sockets of all listeners, those in a handshake included. */
+  /** `socketsMax` covers all listeners, including sockets in a handshake. */
   constructor(logger: Logger, socketsMax = Number.POSITIVE_INFINITY) {
     this.#logger = logger.scope('network')
     this.#sockets = new SocketCount(socketsMax)
-    // The others are in a handshake, or about to be turned away.
     this.channelsMax = socketsMax - Math.min(PASSING_MAX, Math.ceil(socketsMax / 8))
   }
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connections that a command or a connector opens to a broker, plain or with TLS.
+// Outbound TCP and TLS connections for the CLI and connectors.
 import { connect as connectPlain, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import type { OutgoingSocket, SocketAddress, SocketHandler } from '#base/port/source-client'
 
-/** The handler is told nothing before this has returned. */
+/** The handler is never called before this returns. */
 export function openSocket({ host, port, tls }: SocketAddress, handler: SocketHandler): OutgoingSocket {
   let reason: string | undefined
   const socket = tls === undefined ? connectPlain({ host, port, noDelay: true }) : openTls(host, port, tls)
@@ -19,7 +19,7 @@ export function openSocket({ host, port, tls }: SocketAddress, handler: SocketHa
     write: (bytes) => socket.write(bytes),
     pause: () => void socket.pause(),
     resume: () => void socket.resume(),
-    // What was written before still leaves.
+    // Flushes pending writes first.
     destroy: () => socket.destroySoon(),
   }
 }

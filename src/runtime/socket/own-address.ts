@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which address of this machine another one sees.
+// Discovers and verifies the address at which other machines reach this one.
 import { randomUUID } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ import { hostOf, isWildcard, portOf } from '#base/address'
 const ATTEMPT_MS = 3_000
 const PROBE_MS = 1_000
 
-/** The address from which this machine reaches that one; undefined when it does not. */
+/** The local address of a connection to `host`; undefined if it is unreachable. */
 export function ownAddressTowards(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: ATTEMPT_MS })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connection of bare MQTT, over TCP or TLS. Built for a hundred thousand of them that are mostly idle: the socket's listeners are shared
-// functions, which find the channel through a property of the socket, so a connection owns no closure.
+// A `Channel` on a TCP or TLS socket. To keep 100,000 idle connections cheap, all sockets share their event listeners, which find the
+// channel through a symbol property instead of a closure.
 import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Channel, ChannelHandler, ClientCertificate, Transport } from '#base/port/network'
@@ -10,7 +10,6 @@ import { SocketOutput } from './socket-output.ts'
 
 const CHANNEL = Symbol('channel')
 
-/** A socket of ours: it leads back to its channel. */
 interface ChannelSocket extends Socket {
   [CHANNEL]: SocketChannel
 }
@@ -24,9 +23,9 @@ export class SocketChannel implements Channel {
   /** Undefined only while `accept` runs. */
   #handler: ChannelHandler | undefined
   #error: Error | undefined
-  /** Set by `end` and `destroy`: the owner has said its last word and wants to hear no more bytes. */
+  /** Set by `end` and `destroy`. Further input is discarded. */
   #ending = false
-  /** Some bytes could not be handed to the system at once, and the handler has not yet been told that they have been. */
+  /** Output was queued, and `onDrain` has not been called yet. */
   #drainOwed = false
   #grace: NodeJS.Timeout | undefined
 
@@ -38,7 +37,7 @@ export class SocketChannel implements Channel {
     this.certificate = certificate
   }
 
-  /** Takes over a socket on which nothing of the application has been read. */
+  /** No application data may have been read from `socket` yet. */
   static open(
     socket: Socket,
     transport: Transport,
@@ -60,7 +59,7 @@ export class SocketChannel implements Channel {
     return this.#socket.localAddress
   }
 
-  /** Bytes for a peer that has closed, or after `end`, go nowhere. */
+  /** Writes after close or `end` are dropped. */
   write(bytes: Buffer): void {
     const socket = this.#socket
     if (!socket.writable) return
@@ -100,14 +99,15 @@ export class SocketChannel implements Channel {
   end(graceMs: number): void {
     if (this.#ending || this.#socket.closed) return
     this.#ending = true
-    // The peer has said all that it had to say, and nothing waits for it: closing tells it the same in fewer steps.
+    // The peer has half-closed and nothing is queued, so a graceful shutdown is unnecessary.
     if (this.transport === 'tcp' && this.#socket.readableEnded && this.#output.queuedBytes === 0) {
       this.#socket.destroy()
       return
     }
     this.#grace = setTimeout(destroySocket, graceMs, this.#socket)
     this.#output.end()
-    // What the peer still sends is read and dropped: unread bytes would turn the close into a reset, which takes our last words with it, and its own close would not be seen.
+    // Keep reading and discarding. Unread input would turn the close into a reset that loses our last output, and would hide the
+    // peer's close.
     this.#socket.resume()
   }
 

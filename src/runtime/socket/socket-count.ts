@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net'
 import { YoungGeneration } from '../node-memory.ts'
 
-/** The crowd counts as growing when it has so many sockets more than ever before. */
+/** The young generation is held each time the socket count's peak rises by this much. */
 const GROWTH_STEP = 128
 
 export class SocketCount {
@@ -17,7 +17,7 @@ export class SocketCount {
     this.#max = max
   }
 
-  /** False when there are too many: the socket is closed. */
+  /** At the limit, closes the socket and returns false. */
   admit(socket: Socket): boolean {
     if (this.#open >= this.#max) {
       socket.destroy()

@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes to a socket past its stream, which would cost a lone message as much as the system call (D-153).
+// Writes directly to a socket's descriptor. For a single message, the stream layer costs as much as the system call (D-153).
 import { writeSync, writevSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { type Gathered, isOnePiece } from '#base/binary/gathered'
 
 const NO_DESCRIPTOR = -1
 
-/** Of a socket that carries its bytes as they are; Node has set it not to block. On Windows sockets have none. */
+/** The non-blocking descriptor of a plain socket. NO_DESCRIPTOR for TLS and on Windows. */
 export function descriptorOf(socket: Socket): number {
   const descriptor = (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd
   return 'encrypted' in socket || descriptor === undefined || descriptor < 0 ? NO_DESCRIPTOR : descriptor
 }
 
 /**
- * Returns how many bytes the system took; the rest is for the stream. Only while the socket is writable and its stream holds nothing: the descriptor of a closed socket
- * may be another one's.
+ * Returns the bytes written; the caller queues the rest on the stream. The socket must be writable with an empty stream buffer, since
+ * a closed socket's descriptor may have been reused.
  */
 export function writeAtOnce(descriptor: number, bytes: Gathered): number {
   if (descriptor === NO_DESCRIPTOR) return 0
   try {
     return isOnePiece(bytes) ? writeSync(descriptor, bytes, 0, bytes.length, null) : writevSync(descriptor, bytes)
   } catch {
-    // No room, or the peer is gone: the stream meets the same, and waits or reports it.
+    // The send buffer is full or the peer is gone. The stream handles both.
     return 0
   }
 }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads sockets into one buffer that all of them share. Left to itself Node makes a buffer for each chunk and passes it through a stream: for a lone message that
-// is a good part of the work, and in bulk the garbage has V8 collect the whole heap again and again.
+// Reads all sockets into one shared buffer. By default Node allocates a buffer per chunk, which adds latency and triggers frequent
+// full garbage collections under load.
 //
-// This is the option `onread` of Node's sockets, which a server does not offer for those that it accepts. So it is set afterwards, in the fields in which a
-// socket keeps it. A version of Node that keeps it elsewhere reads in its usual way.
+// Servers do not offer the `onread` option for accepted sockets, so this sets its private fields. If a Node.js version lacks them,
+// sockets are read normally.
 import { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 
-/** As much as Node reads at once. */
+/** Node's own read size. */
 const SHARED = Buffer.allocUnsafeSlow(64 * 1024)
 const FIELDS = findFields()
 
@@ -23,7 +23,10 @@ interface Insides extends Record<symbol, unknown> {
 /** Gets the socket as `this`. Returns false to stop reading until the socket is resumed. */
 export type SharedReader = (this: Socket, size: number) => boolean
 
-/** Makes the function that `readShared` takes; one serves all sockets. `onData` must not keep the chunk. While a socket is paused, its chunks come as 'data' later. */
+/**
+ * Creates a reader that all sockets can share. `onData` must not retain the chunk. Chunks read while paused are copied and emitted
+ * later as 'data'.
+ */
 export function sharedReader(onData: (this: Socket, chunk: Buffer) => void): SharedReader {
   return function (size) {
     const chunk = SHARED.subarray(0, size)
@@ -33,7 +36,7 @@ export function sharedReader(onData: (this: Socket, chunk: Buffer) => void): Sha
   }
 }
 
-/** For a socket of plain TCP. */
+/** Plain TCP only. */
 export function readShared(socket: Socket, reader: SharedReader): void {
   const insides = socket as unknown as Insides
   if (FIELDS === undefined || insides._handle?.useUserBuffer === undefined) return
@@ -42,7 +45,7 @@ export function readShared(socket: Socket, reader: SharedReader): void {
   insides._handle.useUserBuffer(SHARED)
 }
 
-/** Unlike `pause` of a socket with `onread`, it goes on listening until a chunk comes: a peer that leaves without another word is noticed. */
+/** Unlike `Socket.pause` with `onread`, keeps polling until the next chunk, so that a disconnect is still noticed. */
 export function pauseSocket(socket: Socket): void {
   Readable.prototype.pause.call(socket)
 }

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is written to a socket and waits for its peer. It is handed to Node in pieces, because Node tells only when all of a write is done: a large message
-// to a slow client would look as if the client took nothing.
+// A socket's write queue. Output goes to Node in pieces because Node only reports complete writes: a slow client reading a large
+// message would otherwise look stalled.
 import type { Socket } from 'node:net'
 import { descriptorOf, writeAtOnce } from './socket-descriptor.ts'
 
-/** A client that takes 10 KB a second has taken one of these in the shortest time after which it may be given up. */
+/** Small enough that a client reading 10 KB/s shows progress before it counts as stalled. */
 const PIECE_BYTES = 64 * 1024
-/** Of sockets that are written to by `writeAll`: their peers fetch megabytes at a time, and each piece is a system call. */
+/** For sockets that use `writeAll`, whose peers fetch megabytes at a time. Each piece is a system call. */
 const BULK_PIECE_BYTES = 1024 * 1024
 
 export class SocketOutput {
   readonly #socket: Socket
   readonly #descriptor: number
-  /** Not handed over yet: `#waiting[#next]` from `#offset` on, and all after it. */
+  /** Unsent data starts at `#offset` in `#waiting[#next]`. */
   #waiting: Buffer[] = []
   #next = 0
   #offset = 0
@@ -28,7 +28,7 @@ export class SocketOutput {
     return this.#waitingBytes + this.#socket.writableLength
   }
 
-  /** Only while the socket is writable: once it is closed, its descriptor may be another one's. */
+  /** The socket must be writable: a closed socket's descriptor may have been reused. */
   write(bytes: Buffer): void {
     if (this.#waitingBytes === 0 && bytes.length <= PIECE_BYTES && this.#socket.writableLength === 0) {
       const taken = writeAtOnce(this.#descriptor, bytes)
@@ -45,7 +45,7 @@ export class SocketOutput {
     this.writeTogether(buffers)
   }
 
-  /** As `write` for each, but a piece may have parts of several. */
+  /** Like `write` for each buffer, but coalesces them. */
   writeTogether(buffers: readonly Buffer[]): void {
     for (const bytes of buffers) {
       this.#waiting.push(bytes)
@@ -54,24 +54,24 @@ export class SocketOutput {
     this.pump()
   }
 
-  /** The socket has room: hands over what it takes at once, and one piece more. */
+  /** Writes pieces until the socket starts to buffer. */
   pump(): void {
     while (this.#waitingBytes > 0 && this.#socket.writableLength === 0 && this.#socket.writable) this.#writePiece(this.#pieceBytes)
   }
 
-  /** Hands over all that waits, and closes after it. */
+  /** Flushes the queue and half-closes. */
   end(): void {
     if (this.#waitingBytes > 0 && this.#socket.writable) this.#writePiece(Number.POSITIVE_INFINITY)
     this.#socket.end()
   }
 
-  /** The socket is closed: nobody gets what waits, and whoever still knows the channel need not keep it. */
+  /** Releases the queue after close, since the channel may still be referenced. */
   discard(): void {
     this.#waiting = []
     this.#waitingBytes = 0
   }
 
-  /** Small buffers leave together: one system call each would be dear. */
+  /** Corks the socket so that small buffers share one system call. */
   #writePiece(bytesMax: number): void {
     this.#socket.cork()
     for (let room = bytesMax; room > 0 && this.#waitingBytes > 0; ) {
@@ -96,5 +96,5 @@ export class SocketOutput {
   }
 }
 
-/** Buffers that are held after they have been written, at most. */
+/** Written buffers that may accumulate before the queue is compacted. */
 const CLOSE_UP_COUNT = 64

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What all sockets have in common, whatever is spoken on them.
+// Socket constants and helpers shared by all transports.
 
 import type { Socket } from 'node:net'
 import { joinAddress } from '#base/address'
@@ -8,15 +8,15 @@ import type { Endpoint } from '#base/proxy/proxy-header'
 import { UNKNOWN_HOST } from '#base/proxy/trusted-proxies'
 
 /**
- * Node tells 'drain' only when the queue had reached this many bytes, the port whenever anything had to wait. It is also the mark for reading,
- * where it changes nothing: chunks are handed on as they come.
+ * Node emits 'drain' only after the queue reached this mark, and the port promises `onDrain` whenever anything was queued. Flowing
+ * reads are unaffected.
  */
 export const HIGH_WATER_BYTES = 1
 
-/** Time for what comes before a connection is one of the application's: a TLS handshake, a WebSocket upgrade; for each of them. */
+/** Applies separately to the TLS handshake and the WebSocket upgrade. */
 export const HANDSHAKE_MS_MAX = 15_000
 
-/** Connections of a listener that are in a handshake, beside those that the owner keeps open. */
+/** Concurrent handshakes per listener, on top of its connection limit. */
 export const HANDSHAKES_MAX = 4096
 
 /** Decides about a connection whose handshakes are done and whose client is known: calls `proceed`, now or later, or closes the socket. */
@@ -54,7 +54,7 @@ export const destroySocket = (socket: Socket): void => {
   socket.destroy()
 }
 
-/** Of a socket that was not made with the mark: a TLS server has no option for it, nor has the channel between processes, and Node's own leaves an owner waiting for a drain that never comes. */
+/** For sockets from a TLS server or IPC, which have no option for the mark. With the default, an owner could wait forever for 'drain'. */
 export function lowerHighWater(socket: Socket): void {
   const { _writableState: state } = socket as unknown as { readonly _writableState?: { highWaterMark: number } }
   must(state, 'a socket is a writable stream').highWaterMark = HIGH_WATER_BYTES

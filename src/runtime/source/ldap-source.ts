@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An LDAP directory: the entry of the user is looked for, and its password tried by a bind.
+// LDAP authentication: searches for the user's entry, then binds with the password.
 
 import type { Client } from 'ldapts'
 import { messageOf, PlatformError } from '#base/error'
@@ -38,13 +38,13 @@ export class LdapSource implements DirectoryClient {
   }
 
   close(): void {
-    // Each check has a connection of its own: who it speaks for changes with every bind.
+    // Nothing to close: each check has its own connection, because a bind changes the connection's identity.
   }
 
-  /** The distinguished name of the user. Directories take upper and lower case for the same; user names here are not. */
+  /** Returns the user's DN. LDAP matches case-insensitively, but our user names are case-sensitive. */
   async #findEntry({ AndFilter, EqualityFilter, FilterParser }: Package, client: Client, userName: string): Promise<string | undefined> {
     const { base, userAttribute, filter } = this.#settings
-    // The name is a value of its own in the request, and no part of a text that is taken apart.
+    // A structured filter prevents LDAP injection.
     const named = new EqualityFilter({ attribute: userAttribute, value: userName })
     const { searchEntries } = await client.search(base, {
       scope: 'sub',

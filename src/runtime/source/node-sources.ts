@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The servers that know users, reached by the clients that npm has for them.
+// The `SourceClients` port on Node.js and optional npm drivers.
 
 import { Socket } from 'node:net'
 import type { DatabaseAddress } from '#base/port/backends'

@@ -14,7 +14,7 @@ type Connection = Awaited<ReturnType<typeof connect>>
 export class RedisSource implements RecordClient {
   readonly #url: string
   readonly #timeoutMs: number
-  /** One, which takes questions while others wait for their answer. */
+  /** A single pipelined connection. */
   #connection: Promise<Connection> | undefined
   #isClosed = false
 
@@ -68,7 +68,7 @@ async function connect(url: string, timeoutMs: number) {
     disableOfflineQueue: true,
     socket: { connectTimeout: timeoutMs, reconnectStrategy: false, ...serverNameOf(url) },
   })
-  // Those who wait for an answer are told.
+  // Pending commands reject by themselves.
   client.on('error', () => undefined)
   try {
     await inTime(client.connect(), timeoutMs)

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The clients of databases keep whatever a server sends until it makes sense. One that sends without end is cut off before the memory is full.
+// Limits how much an authentication database may send. Drivers buffer incomplete messages without a bound, which could exhaust memory.
 import { Socket } from 'node:net'
 
 const LOOK_MS = 100
-/** Between two looks. What a database has about a user is some hundred bytes. */
+/** Limit per check interval. A user record is a few hundred bytes. */
 const BYTES_MAX = 1024 * 1024
 
 export class WatchedSocket extends Socket {
-  /** As of the last look. */
+  /** `bytesRead` at the last check. */
   #seen = 0
-  /** Since then. Stays 0 under TLS, which reads past this object: then only the looks count. */
+  /** Bytes since the last check. Stays 0 under TLS, which bypasses `push`; only the timer applies then. */
   #pushed = 0
 
   constructor() {
@@ -30,7 +30,7 @@ export class WatchedSocket extends Socket {
 
   #check(bytes: number): boolean {
     if (bytes <= BYTES_MAX) return true
-    this.destroy(new Error('the database sends more than it can have about a user'))
+    this.destroy(new Error('the database response is too large for a user record'))
     return false
   }
 }

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a client certificate that has been verified says about its owner, as plain values.
+// Extracts the identity from a verified client certificate.
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import type { ClientCertificate } from '#base/port/network'
 
-/** Undefined when the peer has shown none. */
+/** Undefined if the peer presented no certificate. */
 export function clientCertificateOf(socket: TLSSocket): ClientCertificate | undefined {
   const certificate = socket.getPeerX509Certificate()
   return certificate === undefined ? undefined : describeCertificate(certificate)
 }
 
 export function describeCertificate(certificate: X509Certificate): ClientCertificate {
-  // One line to an attribute, most general first, escaped by RFC 2253. There is no subject at all when the alternative names say everything.
+  // One RFC 2253 attribute per line, most general first. A certificate with only alternative names has no subject.
   const attributes = (certificate.subject ?? '').split('\n').filter((line) => line !== '')
   const commonName: unknown = certificate.toLegacyObject().subject?.CN
   const names = parseAlternativeNames(certificate.subjectAltName ?? '')
   const namesOf = (kind: string): readonly string[] => names.flatMap((name) => (name.kind === kind ? [name.value] : []))
   return {
-    // A list when there are several: which of them is meant is not for us to guess.
+    // Multiple CNs are ambiguous, so none is used.
     commonName: typeof commonName === 'string' ? commonName : undefined,
     subject: attributes.reverse().join(','),
     dnsNames: namesOf('DNS'),
@@ -31,10 +31,10 @@ interface AlternativeName {
   readonly value: string
 }
 
-/** A kind, a colon and a value, which is a JSON string wherever it holds anything that could be taken for the list's own signs (CVE-2021-44532). */
+/** Matches `kind:value`. Node JSON-quotes values that contain delimiters (CVE-2021-44532). */
 const NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^",]*)(?:, |$)/y
 
-/** No names at all when the list is not what it is known to be: half of it could say something else. */
+/** Returns no names if any part is malformed, since a partial parse could yield a false identity. */
 function parseAlternativeNames(list: string): readonly AlternativeName[] {
   const names: AlternativeName[] = []
   const pattern = new RegExp(NAME)

@@ -7,7 +7,7 @@ import type { TlsMaterial } from '#base/port/network'
 import { plainSocketOf } from '../socket/socket.ts'
 import { TlsFront } from './tls-front.ts'
 
-/** One more closes the oldest, so that silent peers cannot keep others out. */
+/** At the limit, the oldest handshake is closed, so that silent peers cannot lock others out. */
 const HANDSHAKES_MAX = 64
 
 const PROBLEM = JSON.stringify({ status: 400, code: 'invalid', detail: 'this port serves HTTPS (admin.tls): use an https:// address' })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The TLS side of a listener: handshakes, choice of the certificate, and who may come in.
+// TLS termination for a listener: handshakes, SNI certificate selection and client verification.
 
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
@@ -24,14 +24,13 @@ export interface TlsFrontOptions {
   readonly plaintextAnswer?: string
 }
 
-/** What `admit` found. */
 export type Admission = { readonly kind: 'admitted'; readonly certificate: ClientCertificate | undefined } | { readonly kind: 'refused' }
 
 const REFUSED: Admission = Object.freeze({ kind: 'refused' })
 const UNKNOWN: Admission = Object.freeze({ kind: 'admitted', certificate: undefined })
 
 export class TlsFront {
-  /** Never listens. Tells 'secureConnection' of each socket whose handshake is done. */
+  /** Never binds a port. Emits 'secureConnection' after each handshake. */
   readonly server: Server
   readonly #verifyClient: VerifyClient
   readonly #complaint: Complaint
@@ -59,8 +58,8 @@ export class TlsFront {
   }
 
   /**
-   * Begins the handshake of a plain socket when its first bytes are there. Node keeps the buffer into which it first read a TLS connection for as long as that
-   * lasts: 64 KiB when it reads the socket itself, 1 KiB when it is given bytes that were read before (D-154).
+   * Starts the handshake once the first bytes have arrived. Node keeps a TLS connection's first read buffer for its lifetime: 64 KiB
+   * if it reads the socket itself, but 1 KiB if given bytes already read (D-154).
    */
   take(socket: Socket): void {
     const failed = (error: Error): void => this.#fail(socket, error.message)
@@ -80,19 +79,19 @@ export class TlsFront {
     })
   }
 
-  /** Throws configInvalid, and nothing changes. Tickets of earlier sessions are worth nothing from here on, so that everybody is verified anew. */
+  /** Also invalidates session tickets, so that all clients are verified again. On configInvalid, nothing changes. */
   setTls(tls: TlsMaterial): void {
     this.#identities = prepareIdentities(tls)
     this.server.setSecureContext(this.#identities.options)
   }
 
-  /** Decides about a socket whose handshake is done. One that is refused is closed. */
+  /** Checks the client certificate after the handshake, and closes the socket on refusal. */
   admit(socket: TLSSocket): Admission {
     lowerHighWater(socket)
     if (this.#verifyClient === 'none') return UNKNOWN
     const certificate = clientCertificateOf(socket)
     if (certificate === undefined || socket.authorized) return { kind: 'admitted', certificate }
-    // Optional means that there may be none, not that it may be anybody's.
+    // 'optional' allows a missing certificate, not an invalid one.
     this.#fail(socket, String(socket.authorizationError))
     return REFUSED
   }

@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// Certificates and keys, checked and made ready for handshakes. What is wrong with a file is told with its path.
+// Validates certificates and keys and builds TLS contexts. Errors name the offending file.
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KeyPair, PemFile, TlsMaterial } from '#base/port/network'
 
-/** A certificate that can be shown. */
 interface Identity {
   readonly certificate: X509Certificate
   readonly context: SecureContext
 }
 
-/** All of a listener. */
+/** A listener's server certificates. */
 export interface Identities {
-  /** What the server itself is given, for clients that name no host. */
+  /** The default context, for clients without SNI. */
   readonly options: SecureContextOptions
-  /** The first of them is the same as `options`. */
+  /** The first is the default certificate. */
   readonly all: readonly Identity[]
 }
 
@@ -36,7 +35,7 @@ export function prepareIdentities({ pair, others, ca }: TlsMaterial): Identities
   return { options: optionsOf(pair), all: [pair, ...others].map(prepare) }
 }
 
-/** The certificate for a host name (SNI), by its alternative names, wildcards included. Undefined when none of them is for it. */
+/** The first context whose certificate matches the SNI name, including wildcards. */
 export const contextFor = ({ all }: Identities, host: string): SecureContext | undefined =>
   all.find(({ certificate }) => certificate.checkHost(host) !== undefined)?.context
 
@@ -44,14 +43,14 @@ function checkPair({ cert, key }: KeyPair): X509Certificate {
   const certificate = attempt(cert, 'use the certificate', (bytes) => new X509Certificate(bytes))
   const privateKey = attempt(key, 'use the private key', (bytes): KeyObject => createPrivateKey(bytes))
   if (certificate.checkPrivateKey(privateKey)) return certificate
-  throw new PlatformError(ERROR_CODES.configInvalid, `the private key ${key.path} is not that of the certificate ${cert.path}`, {
+  throw new PlatformError(ERROR_CODES.configInvalid, `the private key ${key.path} does not match the certificate ${cert.path}`, {
     detail: { cert: cert.path, key: key.path },
   })
 }
 
 const CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g
 
-/** OpenSSL takes a file without a certificate as an empty list, by which no client could ever be verified. */
+/** OpenSSL accepts a file without certificates, and would then reject every client. */
 function checkIssuers(ca: PemFile): void {
   attempt(ca, 'use the issuers', (bytes) => {
     const blocks = bytes.toString('latin1').match(CERTIFICATE) ?? []

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// One MQTT connection over WebSocket (MQTT 5 section 6): the stream of bytes is what the binary messages hold, wherever they begin and end. It is a channel
-// on top of the channel of its socket.
+// MQTT over WebSocket (MQTT 5 section 6), layered on a socket channel. Binary messages form one byte stream; their boundaries are
+// insignificant.
 import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Channel, ChannelHandler, ClientCertificate, CloseReason, Transport } from '#base/port/network'
 import { SocketChannel } from '../socket/socket-channel.ts'
 import { binaryFrameHead, CLOSE_CODE, closePayload, type FrameHandler, FrameReader, frameOf, OPCODE } from './web-socket-frame.ts'
 
-/** How long a peer may take to close its socket after the goodbye. */
+/** Time allowed for the peer to close after the close frame. */
 const CLOSE_MS_MAX = 2_000
-/** Beyond so much unread output a ping is not answered: only the last of several has to be (RFC 6455, 5.5.3), and the peer reads none. */
+/** Pings are ignored above this backlog: the peer is not reading, and only the latest needs a pong (RFC 6455, 5.5.3). */
 const PONG_QUEUE_BYTES_MAX = 4_096
-/** Up to this size the bytes are copied behind the head of their frame: one buffer is cheaper than two. */
+/** Smaller payloads are concatenated with the frame header, which is cheaper than two writes. */
 const COPIED_BYTES_MAX = 16 * 1024
 
 export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
@@ -19,11 +19,11 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   readonly #frames: FrameReader
   /** Undefined only while `accept` runs. */
   #handler: ChannelHandler | undefined
-  /** How the peer has broken the rules. */
+  /** The peer's protocol violation, if any. */
   #violation: Error | undefined
-  /** The chunk that is being read has completed a message. */
+  /** Whether the current chunk completed a message. */
   #hasTold = false
-  /** A close frame has been written: there is no frame after it. */
+  /** A close frame was sent; no frame may follow. */
   #isClosing = false
 
   private constructor(below: Channel, messageBytesMax: number) {
@@ -46,7 +46,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     })
   }
 
-  // ---- the owner's side
+  // Channel: called by the owner.
 
   get transport(): Transport {
     return this.#below.transport
@@ -64,7 +64,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     if (!this.#isClosing) this.#writeFrame(OPCODE.binary, bytes)
   }
 
-  /** In one frame: not every client puts a packet together from several. */
+  /** Uses one frame, because some clients cannot reassemble a packet from several. */
   writeJoined(head: Buffer, body: Buffer): void {
     if (this.#isClosing) return
     this.#below.write(Buffer.concat([binaryFrameHead(head.length + body.length), head]))
@@ -87,14 +87,14 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     this.#close(closePayload(CLOSE_CODE[reason]), graceMs)
   }
 
-  /** The close frame goes out before the socket is closed if the system takes it at once. */
+  /** The close frame is best effort. */
   destroy(reason?: CloseReason): void {
     if (reason !== undefined && !this.#isClosing) this.#writeFrame(OPCODE.close, closePayload(CLOSE_CODE[reason]))
     this.#isClosing = true
     this.#below.destroy()
   }
 
-  // ---- the socket's side
+  // ChannelHandler: called by the socket.
 
   onData(chunk: Buffer): void {
     this.#hasTold = false
@@ -106,7 +106,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     this.#owner().onDrain()
   }
 
-  /** Without a close frame: nothing can be said to a peer that has closed its side of the socket. */
+  /** The peer half-closed, so no close frame is sent. */
   onEnd(): void {
     this.#below.end(CLOSE_MS_MAX)
   }
@@ -115,7 +115,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     this.#owner().onClose(this.#violation ?? error)
   }
 
-  // ---- frames
+  // FrameHandler: called by the frame reader.
 
   onPayload(bytes: Buffer): void {
     this.#hasTold = true
@@ -126,7 +126,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     if (!this.#isClosing && this.queuedBytes() <= PONG_QUEUE_BYTES_MAX) this.#writeFrame(OPCODE.pong, payload)
   }
 
-  /** Answered with the code that came (5.5.1). */
+  /** Echoes the close code (RFC 6455, 5.5.1). */
   onGoodbye(payload: Buffer): void {
     this.#close(payload.subarray(0, 2), CLOSE_MS_MAX)
   }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Frames of WebSocket as a server reads and writes them (RFC 6455, section 5), by the package ws.
+// Server-side WebSocket framing (RFC 6455, section 5), using `ws`.
 import { Receiver, Sender } from 'ws'
 
 export const OPCODE = Object.freeze({ binary: 2, close: 8, ping: 9, pong: 10 })
 
-/** RFC 6455, 7.4.1, and 1013 of the registry that it sets up. */
+/** RFC 6455, 7.4.1; 1013 is from the IANA registry. */
 export const CLOSE_CODE = Object.freeze({
   done: 1000,
   goingAway: 1001,
@@ -18,17 +18,17 @@ export const CLOSE_CODE = Object.freeze({
 
 /** A close frame without a code (7.1.5). */
 const NO_CODE = 1005
-/** Fragments of a message are kept until it is whole, each with its share of the read from which it came: honest ones are at least so large. */
+/** Bounds the fragment count, since each buffered fragment pins its read buffer. Real clients send at least this much per fragment. */
 const FRAGMENT_BYTES_MIN = 512
 const FRAGMENTS_MIN = 256
 
 export interface FrameHandler {
-  /** What a binary message holds. */
+  /** A complete binary message. */
   onPayload(bytes: Buffer): void
   onPing(payload: Buffer): void
-  /** The peer says goodbye with `payload`. Nothing comes after it. */
+  /** A close frame. No further calls follow. */
   onGoodbye(payload: Buffer): void
-  /** The peer has broken a rule. Nothing comes after it. */
+  /** A protocol violation. No further calls follow. */
   onViolation(closeCode: number, sentence: string): void
 }
 
@@ -36,7 +36,7 @@ export class FrameReader {
   readonly #receiver: Receiver
   #isOver = false
 
-  /** `messageBytesMax`: clients join packets that wait, so it is more than a packet may have. */
+  /** `messageBytesMax` exceeds the packet limit, because clients may put several packets in one message. */
   constructor(handler: FrameHandler, messageBytesMax: number) {
     const maxFragments = Math.max(FRAGMENTS_MIN, Math.ceil(messageBytesMax / FRAGMENT_BYTES_MIN))
     this.#receiver = new Receiver({ isServer: true, maxPayload: messageBytesMax, maxFragments })
@@ -54,11 +54,11 @@ export class FrameReader {
     this.#receiver.on('ping', (payload: Buffer) => this.#isOver || handler.onPing(payload))
     this.#receiver.on('conclude', (code: number) => last(() => handler.onGoodbye(closePayload(code))))
     this.#receiver.on('error', (error: Error & { readonly code?: string }) =>
-      last(() => handler.onViolation(closeCodeOf(error.code), `the peer broke a rule of WebSocket: ${error.message}`)),
+      last(() => handler.onViolation(closeCodeOf(error.code), `WebSocket protocol violation: ${error.message}`)),
     )
   }
 
-  /** Reads a chunk, which belongs to the reader from now on. */
+  /** Takes ownership of `chunk`. */
   push(chunk: Buffer): void {
     if (!this.#isOver) this.#receiver.write(chunk)
   }
@@ -76,11 +76,11 @@ export function closePayload(code: number): Buffer {
   return payload
 }
 
-/** Head and payload, to be written one after the other. The payload is not copied. */
+/** Returns the header and the uncopied payload. */
 export const frameOf = (opcode: number, payload: Buffer): readonly Buffer[] =>
   Sender.frame(payload, { fin: true, opcode, mask: false, readOnly: true, rsv1: false })
 
-/** What comes before so many bytes in a binary frame of a server, for a payload that is not in one buffer (RFC 6455, 5.2). */
+/** The header of an unmasked binary frame, for a payload in several buffers (RFC 6455, 5.2). */
 export function binaryFrameHead(length: number): Buffer {
   const first = 0x80 | OPCODE.binary
   if (length < 126) return Buffer.of(first, length)

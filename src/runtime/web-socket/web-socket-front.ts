@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The HTTP side of a WebSocket listener: takes sockets, and makes channels of those that ask for an upgrade as they should.
+// Performs the HTTP upgrade on accepted sockets and turns them into WebSocket channels.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
@@ -14,7 +14,7 @@ import { WebSocketChannel } from './web-socket-channel.ts'
 import { acceptanceOf, pathOf, pathRefusal, type Refusal, refusalOf, UNAVAILABLE, UPGRADE_REQUIRED } from './web-socket-request.ts'
 
 const COMPLAINT_MS_MIN = 60_000
-/** What is told of an origin, or a path. */
+/** Logged origins and paths are truncated to this length. */
 const TOLD_LENGTH_MAX = 200
 
 export interface WebSocketFrontOptions {
@@ -23,7 +23,7 @@ export interface WebSocketFrontOptions {
   readonly proxy?: ProxyOptions
 }
 
-/** What is known of a socket until its upgrade. */
+/** A socket's state before its upgrade. */
 interface Attempt {
   readonly certificate: ClientCertificate | undefined
   readonly accept: (channel: Channel) => ChannelHandler
@@ -38,12 +38,12 @@ interface AttemptingSocket extends Socket {
 
 export class WebSocketFront {
   readonly #options: WebSocketFrontOptions
-  /** By the reason: one must not keep another from being told. */
+  /** Rate-limited per reason, so that one reason cannot hide another. */
   readonly #refusals = new Map<string, Complaint>()
   readonly #logger: Logger
   readonly #gate: AdmissionGate
   readonly #forwardedFor: ForwardedFor | undefined
-  /** Never listens: it is given sockets, and parses the requests on them. */
+  /** Never binds a port; only parses requests on the sockets it is given. */
   readonly #http: Server
   #isStopped = false
 
@@ -60,12 +60,12 @@ export class WebSocketFront {
     this.#http.on('clientError', ({ rawPacket }: Error & { readonly rawPacket?: Buffer }, socket: Socket) => {
       if (rawPacket !== undefined && resemblesProxyHeader(rawPacket))
         unexpectedHeader.say({ remote: remoteOf(socket), port: socket.localPort })
-      // Answering what is no HTTP would only tell a scanner more.
+      // Do not respond to non-HTTP input, which would only help scanners.
       socket.destroy()
     })
   }
 
-  /** Waits for the upgrade, for a while, and tells `accept` of it. */
+  /** Calls `accept` if the upgrade completes within the handshake timeout. */
   take(socket: Socket, certificate: ClientCertificate | undefined, accept: (channel: Channel) => ChannelHandler): void {
     const timer = setTimeout(destroySocket, HANDSHAKE_MS_MAX, socket)
     ;(socket as AttemptingSocket)[ATTEMPT] = { certificate, accept, timer }
@@ -79,7 +79,7 @@ export class WebSocketFront {
     this.#isStopped = true
   }
 
-  /** A request that asks for no upgrade. */
+  /** Responds to a request without an Upgrade header. */
   #answerPlain(request: IncomingMessage, response: ServerResponse): void {
     const refusal = pathRefusal(request, this.#options.webSocket.path) ?? UPGRADE_REQUIRED
     response.writeHead(refusal.status, headersOf(refusal))
@@ -92,7 +92,7 @@ export class WebSocketFront {
     if (refusal !== undefined) {
       const { status, reason } = refusal
       this.#tellRefused(refusal, request, socket)
-      // The timer of the attempt goes on: it ends a peer that does not close its side.
+      // The handshake timer keeps running, in case the peer never closes.
       socket.end(formatHead(status, headersOf(refusal)) + reason)
       socket.resume()
       return
@@ -118,14 +118,14 @@ export class WebSocketFront {
     socket.off('close', giveUp)
     socket.off('error', destroyQuietly)
     socket.write(formatHead(101, acceptanceOf(request)))
-    // What came right behind the request.
+    // Bytes that followed the request.
     if (head.length > 0) socket.unshift(head)
     const { transport, webSocket } = this.#options
     WebSocketChannel.open(socket, transport, attempt.certificate, webSocket.messageBytesMax, attempt.accept)
   }
 }
 
-/** The reason is the body: whoever tries with a browser reads it. */
+/** The reason is sent as the body, so that it shows in a browser. */
 const headersOf = ({ headers, reason }: Refusal): Readonly<Record<string, string>> => ({
   Connection: 'close',
   'Content-Type': 'text/plain',

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests for a WebSocket: which are refused, and how, and what the others are answered (RFC 6455, 4.2).
+// Validates WebSocket upgrade requests and builds their responses (RFC 6455, 4.2).
 //
-// A browser lets any page open a WebSocket to any host, this machine included, and says in Origin where the page comes from. That header is all that
-// keeps a page of a stranger from a node which asks for no password.
+// Browsers let any page open a WebSocket to any host, including localhost. The Origin check is all that protects an unauthenticated
+// node from third-party pages.
 import { createHash } from 'node:crypto'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isLoopback } from '#base/address'
@@ -10,7 +10,7 @@ import type { WebSocketOptions } from '#base/port/network'
 
 export interface Refusal {
   readonly status: number
-  /** For the log and for people; in ASCII. */
+  /** Human-readable ASCII. */
   readonly reason: string
   readonly headers: Readonly<Record<string, string>>
 }
@@ -18,16 +18,16 @@ export interface Refusal {
 const refusal = (status: number, reason: string, headers: Readonly<Record<string, string>> = {}): Refusal =>
   Object.freeze({ status, reason, headers })
 
-/** Asked for by clients that are told a host and a port only: MQTT.js and the browsers that use it, and most others. */
+/** The default paths of MQTT.js and most other clients. */
 const USUAL_PATHS: readonly string[] = ['/', '/mqtt']
 
 const NOT_GET = refusal(405, 'the method is not GET', { Allow: 'GET' })
-const NOT_WEB_SOCKET = refusal(400, 'it asks for another protocol than websocket')
+const NOT_WEB_SOCKET = refusal(400, 'the Upgrade header is not websocket')
 const WRONG_KEY = refusal(400, 'Sec-WebSocket-Key is not 16 bytes in base64')
 const WRONG_VERSION = refusal(400, 'the version of WebSocket is not 13', { 'Sec-WebSocket-Version': '13' })
 const WRONG_PATH = refusal(404, 'the path is not one of those where MQTT is served: /mqtt, / and mqtt.ws_path')
-export const UPGRADE_REQUIRED = refusal(426, 'it asks for no upgrade', { Connection: 'Upgrade, close', Upgrade: 'websocket' })
-export const UNAVAILABLE = refusal(503, 'the node stops')
+export const UPGRADE_REQUIRED = refusal(426, 'a WebSocket upgrade is required', { Connection: 'Upgrade, close', Upgrade: 'websocket' })
+export const UNAVAILABLE = refusal(503, 'the node is stopping')
 const WRONG_ORIGIN = refusal(
   403,
   'the page comes from another host: allow its origin by mqtt.ws_origins, or by origins of the [[listener]]',
@@ -49,19 +49,19 @@ export function refusalOf(request: IncomingMessage, options: WebSocketOptions): 
 function isAllowed(origin: string, request: IncomingMessage, { origins, opensToPages }: WebSocketOptions): boolean {
   if (origins.includes(origin) || origins.includes('*') || isOfThisHost(origin, request)) return true
   if (origins.length > 0) return false
-  // An app names itself in a scheme of its own; pages of the web, and frames that hide where they come from ("null"), cannot.
+  // Native apps use custom origin schemes, which web pages and sandboxed frames ("null") cannot.
   return opensToPages() || !(origin === 'null' || origin === '' || WEB_PAGE.test(origin))
 }
 
 const WEB_PAGE = /^https?:/
 
-/** Whether the page comes from the host that it connects to. Its port may be another one: the node itself serves no pages. */
+/** Whether the page's host is the requested host. Ports may differ, since this listener serves no pages. */
 function isOfThisHost(origin: string, { headers, socket }: IncomingMessage): boolean {
   const [page, host] = [WEB_PAGE.test(origin) ? partsOf(origin) : undefined, partsOf(`http://${headers.host ?? ''}`)]
   if (page === undefined || host === undefined) return false
   if (isLocal(host.name)) return isLocal(page.name)
   if (page.name !== host.name) return false
-  // Any name can be made to lead to this machine after its page was loaded. One that comes through a proxy does not name the port of the node.
+  // Guards against DNS rebinding to loopback. A request through a reverse proxy names another port.
   return ADDRESS.test(host.name) || !isLoopback((socket.localAddress ?? '').replace(/^::ffff:/, '')) || host.port !== socket.localPort
 }
 
@@ -91,7 +91,7 @@ function handshakeRefusal({ method, headers }: IncomingMessage): Refusal | undef
   return headers['sec-websocket-version'] === '13' ? undefined : WRONG_VERSION
 }
 
-/** The answer to a request that is not refused. */
+/** Headers of the 101 response. */
 export function acceptanceOf({ headers }: IncomingMessage): Readonly<Record<string, string>> {
   const key = createHash('sha1').update(`${headers['sec-websocket-key']}${KEY_SUFFIX}`).digest('base64')
   return {
@@ -108,5 +108,4 @@ const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 const offeredBy = ({ 'sec-websocket-protocol': protocols }: IncomingHttpHeaders): ReadonlySet<string> =>
   new Set(protocols?.split(',').map((name) => name.trim()))
 
-/** The subprotocol that is spoken with a client that offers these. */
 const protocolOf = (offered: ReadonlySet<string>): string | undefined => PROTOCOLS.find((name) => offered.has(name))

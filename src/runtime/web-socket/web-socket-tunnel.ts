@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets pages of the admin port speak MQTT: the content policy of the console allows them no other port. Passes a WebSocket on to the listener for them, byte
-// for byte, for callers who may publish by the admin API anyway. They log in there as any client does. A listener that accepts forwarded addresses is told
-// the caller's; to any other listener they come from this machine.
+// Tunnels WebSockets from the admin port to the MQTT WebSocket listener, because the console's content security policy allows no other
+// port. Only callers that may publish through the admin API get a tunnel, and they still authenticate as MQTT clients. The caller's
+// address is forwarded if the listener accepts that.
 //
-// The token stands among the subprotocols, since a browser sends no header of the page's own: 'mqtt, token.TOKEN'.
+// Browsers cannot set WebSocket headers, so the token travels as a subprotocol: 'mqtt, token.TOKEN'.
 
 import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import { connect, type Socket } from 'node:net'
@@ -15,7 +15,7 @@ import { FORWARDED_FOR } from '../socket/forwarded-for.ts'
 import { clientOf } from '../socket/socket.ts'
 
 export interface TunnelOptions {
-  /** Asked at the beginning, and again and again while the tunnel is open. */
+  /** Checked on connect and periodically afterwards. */
   readonly mayPass: (token: string, address: string) => boolean
   /** 'host:port' of the listener for WebSocket; undefined when there is none. */
   readonly target: () => string | undefined
@@ -29,10 +29,10 @@ const PATH = '/mqtt'
 const TOKEN_PREFIX = 'token.'
 const TUNNELS_MAX = 16
 const CHECK_MS = 15_000
-/** The listener takes connections from anywhere: it is reached on this machine. */
+/** A listener on a wildcard address is reached through localhost. */
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::']
 
-/** The result ends all that is open. */
+/** Returns a function that closes all tunnels. */
 export function openTunnel(server: Server, { mayPass, target, targetProxy, addressOf }: TunnelOptions): () => void {
   const open = new Set<Duplex>()
   server.on('upgrade', (request: IncomingMessage, outer: Duplex, head: Buffer) => {
@@ -68,7 +68,7 @@ function connectTo(address: string): Socket {
   return connect({ host: ANY_HOST.includes(host) ? 'localhost' : host, port: Number(address.slice(address.lastIndexOf(':') + 1)) })
 }
 
-/** The request as it came, without the token and the caller's own X-Forwarded-For, which the listener would believe because this node sends it. */
+/** Rebuilds the request without the token and the caller's X-Forwarded-For, which the listener would trust coming from this node. */
 function headOf({ rawHeaders, socket }: IncomingMessage, host: string, proxy: ProxyOptions | undefined): string {
   const proxyHeader = proxy?.protocolKey === undefined ? '' : formatProxyHeader({ ...clientOf(socket), host })
   const lines = proxy?.forwardedFor === true && proxyHeader === '' ? [`${FORWARDED_FOR}: ${host}`] : []

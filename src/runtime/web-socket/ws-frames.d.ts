@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The framing of the package ws, which its types leave out.
+// Types for the framing classes of `ws`, which @types/ws omits.
 import 'ws'
 
 declare module 'ws' {

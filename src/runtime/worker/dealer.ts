@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Deals connections out to workers: each new one goes to the worker that has the fewest.
+// Least-connections load balancing across worker processes.
 
 export interface Dealt {
-  /** No worker has it yet: the one that it was dealt to may end before. */
+  /** No worker has confirmed receipt yet, so the connection can be reassigned. */
   readonly isHere: boolean
-  /** A worker has it. */
+  /** A worker has confirmed receipt. */
   passed(): void
   /** The worker has learnt the client's address from a proxy, and waits for `answer`. */
   identified?(remote: string, answer: (isAdmitted: boolean) => void): void
@@ -22,29 +22,28 @@ interface Seat<C> {
 
 export class Dealer<C extends Dealt> {
   readonly #seats: Seat<C>[] = []
-  /** Have come when there was no worker. */
+  /** Connections that arrived while no worker was available. */
   #waiting: C[] = []
   #isOpen = false
   #lastId = 0
 
-  /** Connections of each worker that is there, in the order in which they came. */
+  /** Connection count per worker, in the order the workers were added. */
   get counts(): readonly number[] {
     return this.#seats.map(({ connections }) => connections.size)
   }
 
-  /** From now on connections are dealt. Before, they wait, so that the first worker does not get them all. */
+  /** Starts assigning. Until then connections queue, so that the first ready worker does not get them all. */
   open(): void {
     this.#isOpen = true
     this.#dealWaiting()
   }
 
-  /** A worker is there that takes connections. */
   add(taker: Taker<C>): void {
     this.#seats.push({ taker, connections: new Map() })
     if (this.#isOpen) this.#dealWaiting()
   }
 
-  /** A worker is gone, and with it the connections that it had. */
+  /** Removes an exited worker. Unconfirmed connections are reassigned; the others are closed. */
   remove(taker: Taker<C>): void {
     const at = this.#seats.findIndex((seat) => seat.taker === taker)
     if (at === -1) return
@@ -66,7 +65,7 @@ export class Dealer<C extends Dealt> {
     seat.taker.take(id, connection)
   }
 
-  /** A worker has connections that were dealt to it. */
+  /** A worker confirmed receipt of these connections. */
   taken(taker: Taker<C>, ids: readonly number[]): void {
     const connections = this.#connectionsOf(taker)
     for (const id of ids) connections?.get(id)?.passed()
@@ -76,7 +75,7 @@ export class Dealer<C extends Dealt> {
     return this.#connectionsOf(taker)?.get(id)
   }
 
-  /** Connections of a worker are closed. */
+  /** A worker closed these connections. */
   left(taker: Taker<C>, ids: readonly number[]): void {
     const connections = this.#connectionsOf(taker)
     for (const id of ids) {
@@ -85,7 +84,7 @@ export class Dealer<C extends Dealt> {
     }
   }
 
-  /** No more is dealt. Returns what waits. */
+  /** Stops assigning and returns the queued connections. */
   close(): readonly C[] {
     this.#isOpen = false
     const waiting = this.#waiting

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listeners of a node whose workers serve the clients: accepts connections, and hands each to a worker before anything is read from it.
+// The primary process's `Network` when workers serve the clients. It accepts connections and transfers each to a worker unread.
 import { createServer, type Server, type Socket } from 'node:net'
 import { joinAddress } from '#base/address'
 import type { Logger } from '#base/port/logger'
@@ -17,7 +17,7 @@ export class DealtNetwork implements Network {
   readonly #logger: Logger
   readonly #listeners: DealtListener[] = []
 
-  /** `channelsMax`: of all workers together. */
+  /** `channelsMax` is the total across workers. */
   constructor(logger: Logger, channelsMax: number, servedHere: Network) {
     this.servedHere = servedHere
     this.#logger = logger.scope('network')
@@ -30,7 +30,7 @@ export class DealtNetwork implements Network {
     return listener
   }
 
-  /** Takes no more connections, and closes those that no worker has. */
+  /** Stops accepting and closes unassigned connections. */
   async close(): Promise<void> {
     await Promise.all(this.#listeners.map((listener) => listener.stop()))
     for (const connection of this.dealer.close()) connection.destroy()
@@ -75,15 +75,15 @@ class DealtListener implements Listener {
     if (this.#server.listening) this.#server.close()
   }
 
-  /** Only checks them: each worker reads the files itself. */
+  /** Only validates the certificates; each worker loads its own. */
   setTls(tls: TlsMaterial): void {
     prepareIdentities(tls)
   }
 }
 
 /**
- * A connection that a worker serves, or will serve. Its owner here can hold it back and close it until then, and is told when it is over.
- * Behind a proxy the order is reversed: a worker gets the socket first and reads the client's address, and only then is the owner asked (D-092).
+ * The primary's handle on a connection that a worker serves. The owner can pause or close it until the transfer, and is notified when
+ * it ends. Behind a proxy, a worker first reads the client's address and the owner decides afterwards (D-092).
  */
 export class DealtConnection implements Channel {
   readonly certificate = undefined
@@ -111,7 +111,7 @@ export class DealtConnection implements Channel {
     this.remote = remoteOf(socket)
     this.listener = listener
     this.#dealer = dealer
-    // 'close' follows, and the worker that gets it notices.
+    // The receiving worker notices the closed socket.
     socket.on('error', ignore)
   }
 
@@ -127,7 +127,7 @@ export class DealtConnection implements Channel {
     this.open()
   }
 
-  /** Undefined once a worker has it, or when the connection was closed before. */
+  /** Undefined after the transfer or a close. */
   get socket(): Socket | undefined {
     return this.#socket
   }
@@ -136,7 +136,7 @@ export class DealtConnection implements Channel {
     return this.#socket !== undefined
   }
 
-  /** A worker has the socket. This closes it for this process alone. */
+  /** Closes this process's copy of the socket. */
   passed(): void {
     this.#socket?.destroy()
     this.#socket = undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listeners of a worker: they are bound to no port, and serve the sockets that the node has accepted.
+// A worker's `Network`. Its listeners bind no ports and serve the sockets that the primary accepted.
 
 import type { Socket } from 'node:net'
 import { must } from '#base/assert'
@@ -13,7 +13,7 @@ import type { FromWorker } from './messages.ts'
 const CLIENT = Symbol('client')
 const NETWORK = Symbol('network')
 
-/** A socket of a client: it leads back to what the node knows it by. */
+/** A socket tagged with the primary's connection id. */
 interface ClientSocket extends Socket {
   [CLIENT]?: number
   [NETWORK]?: GivenNetwork
@@ -21,7 +21,7 @@ interface ClientSocket extends Socket {
 
 export class GivenNetwork implements Network {
   readonly acceptsElsewhere = true
-  /** The node sees to it that there are not too many. */
+  /** The primary enforces the limit. */
   readonly channelsMax = Number.POSITIVE_INFINITY
   readonly #logger: Logger
   readonly #sockets: SocketCount
@@ -33,7 +33,7 @@ export class GivenNetwork implements Network {
   #left: number[] = []
   #isTelling = false
 
-  /** `tell`: to the node. */
+  /** `send` delivers a message to the primary. */
   constructor(logger: Logger, socketsMax: number, tell: (message: FromWorker) => void) {
     this.#logger = logger.scope('network')
     this.#sockets = new SocketCount(socketsMax)
@@ -47,7 +47,7 @@ export class GivenNetwork implements Network {
     return listener
   }
 
-  /** A client that the node has accepted, by the listener with this number. */
+  /** Serves a socket that the primary accepted on the listener with index `listener`. */
   take(socket: ClientSocket, id: number, listener: number): void {
     socket[CLIENT] = id
     socket[NETWORK] = this
@@ -65,7 +65,7 @@ export class GivenNetwork implements Network {
     this.#pending.delete(id)
   }
 
-  /** Connection limits hold for all workers together, so the node applies them, to the address that only this worker has seen. */
+  /** Connection limits span all workers, so the primary applies them to the address that this worker resolved. */
   #askNode(socket: Socket, proceed: () => void): void {
     const id = must((plainSocketOf(socket) as ClientSocket)[CLIENT], 'every socket of a worker comes from its node')
     socket.on('error', destroyQuietly)
@@ -84,7 +84,7 @@ export class GivenNetwork implements Network {
     network.#tellSoon()
   }
 
-  /** Once in a turn of the loop, and before the next one reads from new sockets. */
+  /** Batches reports per event-loop turn, before new sockets are read. */
   #tellSoon(): void {
     if (this.#isTelling) return
     this.#isTelling = true

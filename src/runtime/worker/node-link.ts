@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The channel from a worker to the node that has started it.
+// A worker's IPC channel to the primary process.
 import type { Socket } from 'node:net'
 import type { FromWorker, ToWorker } from './messages.ts'
 
-/** Of a client that the node has accepted. */
+/** A client socket that the primary accepted. */
 export type ReceivedSocket = Socket
 
 export interface NodeFollower {
   told(message: ToWorker, socket: ReceivedSocket | undefined): void
-  /** The node is gone. */
+  /** The primary has exited. */
   left(): void
 }
 
 export class NodeLink {
-  /** Undefined when no node has started this process. */
+  /** Undefined unless this process is a worker. */
   static open(follower: NodeFollower): NodeLink | undefined {
     if (process.send === undefined) return undefined
     process.on('message', (message, socket) => follower.told(message as ToWorker, socket as ReceivedSocket | undefined))
@@ -22,7 +22,7 @@ export class NodeLink {
   }
 
   tell(message: FromWorker): void {
-    // Without a channel, `left` is called soon.
+    // If the channel is closed, `onDisconnect` follows.
     if (process.connected) process.send?.(message, undefined, {}, ignore)
   }
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The metrics of a node with those of its workers: one text, in which the samples of a worker have the label `worker`.
+// Merges the metrics of the primary and its workers. Worker samples get a `worker` label.
 import type { ToWorker } from './messages.ts'
 
-/** As `PrometheusMetrics` has it. */
+/** The part of `PrometheusMetrics` that a scrape uses. */
 interface Exposed {
   readonly contentType: string
   exposition(): Promise<string>
@@ -12,7 +12,7 @@ interface Asked {
   tell(message: ToWorker): void
 }
 
-/** A worker that does not answer in time is left out. */
+/** A worker that misses this deadline is omitted. */
 const ANSWER_MS = 1_000
 
 export class WorkerMetrics implements Exposed {
@@ -36,7 +36,6 @@ export class WorkerMetrics implements Exposed {
     return joinExpositions(own, new Map(texts))
   }
 
-  /** A worker has answered. */
   answered(question: number, text: string): void {
     this.#waiting.get(question)?.(text)
   }
@@ -54,13 +53,13 @@ export class WorkerMetrics implements Exposed {
   }
 }
 
-/** What is said of one name: its help and type, and its samples. */
+/** One metric's HELP and TYPE lines and its samples. */
 interface Family {
   readonly head: readonly string[]
   readonly samples: string[]
 }
 
-/** By number of the worker. The samples of a name stand together, as Prometheus wants them. */
+/** Groups samples by metric name, as Prometheus requires. `workers` is keyed by worker number. */
 export function joinExpositions(own: string, workers: ReadonlyMap<number, string>): string {
   const families = new Map<string, Family>()
   const add = (text: string, label: string | undefined): void => {

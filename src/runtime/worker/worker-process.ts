@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One worker as its node sees it: a process of the same program, which ends when the node is gone.
+// The primary's handle on a worker: a child process of the same program that exits with its parent.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { isOneFile } from '../program/program-files.ts'
 import type { Taker } from './dealer.ts'
@@ -8,7 +8,7 @@ import type { FromWorker, ToWorker } from './messages.ts'
 
 export interface WorkerFollower {
   told(message: FromWorker): void
-  /** Once, with the exit code or the signal. */
+  /** Called once, with the exit code or signal. */
   ended(how: string): void
 }
 
@@ -16,11 +16,11 @@ export class WorkerProcess implements Taker<DealtConnection> {
   readonly #child: ChildProcess
   #hasEnded = false
 
-  /** `option` tells the program that it is a worker. Its log lines go where those of this process go. */
+  /** `option` is the flag that starts the program as a worker. The child inherits stdout and stderr. */
   constructor(option: string, follower: WorkerFollower) {
     const [, program = ''] = process.argv
     const words = isOneFile() ? [option] : [...process.execArgv, program, option]
-    // Messages may hold what JSON does not know, such as Infinity.
+    // JSON serialization would lose values such as Infinity.
     this.#child = spawn(process.execPath, words, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
     const end = (how: string): void => {
       if (this.#hasEnded) return
@@ -29,7 +29,7 @@ export class WorkerProcess implements Taker<DealtConnection> {
     }
     this.#child.on('message', (message) => follower.told(message as FromWorker))
     this.#child.on('exit', (code, signal) => end(signal ?? `exit code ${code}`))
-    // It could not be started, or a message did not reach it: then 'exit' follows.
+    // Only a failed spawn needs handling here; after a failed send, 'exit' follows.
     this.#child.on('error', ({ message }) => this.#child.pid === undefined && end(message))
   }
 
@@ -37,7 +37,7 @@ export class WorkerProcess implements Taker<DealtConnection> {
     if (this.#child.connected) this.#child.send(message, ignore)
   }
 
-  /** The socket stays open here until the worker says that it has it: what is on its way to a process that ends is lost, and another one is to serve the client. */
+  /** Keeps the socket open until the worker confirms receipt, so that it can be reassigned if the worker dies. */
   take(id: number, connection: DealtConnection): void {
     const message: ToWorker = { kind: 'client', id, listener: connection.listener }
     if (!this.#child.connected) return

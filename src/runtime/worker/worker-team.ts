@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The workers of a node: started with it, started again when they end, and stopped with it.
+// Supervises a node's worker processes: starts them, restarts them with backoff, and stops them.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,40 +13,38 @@ import type { WorkerFollower } from './worker-process.ts'
 /** A process that serves clients. */
 export interface Worker<C> extends Taker<C> {
   tell(message: ToWorker): void
-  /** Ends it at once. */
   kill(): void
 }
 
 export interface WorkerTeamOptions<W> {
   readonly count: number
-  /** The node is the only one. */
+  /** The node is standalone. */
   readonly isAlone: boolean
-  /** Starts a process. */
   begin(follower: WorkerFollower): W
-  /** Gives a worker the configuration of now. */
+  /** Sends the current configuration to a worker. */
   configure(number: number, worker: W): Promise<void>
-  /** Tells the cluster that the process which had this id has ended. */
+  /** Reports to the cluster that the worker with this node id has exited. */
   bury(node: number): Promise<void>
-  /** Takes no more connections. */
+  /** Stops accepting connections. */
   close(): Promise<void>
-  /** Is told what the team has no use for. */
+  /** Receives the messages that the supervisor does not handle. */
   told(message: FromWorker): void
 }
 
-/** A worker that has served for so long did not end because of how it was started. */
+/** Uptime after which an exit no longer counts as a crash loop. */
 const SOUND_MS = 60_000
 const RESTART_BACKOFF = { initialMs: 500, maxMs: 30_000 }
-/** The node ends after 9.5 s. */
+/** Below the node's own shutdown deadline of 9.5 s. */
 const STOP_MS_MAX = 8_000
 
-/** How long a worker stays away that has ended so many times in a row soon after its start. Once may be an accident. */
+/** Restart delay after consecutive early exits. The first restart is immediate. */
 export const pauseMs = (failures: number): number => (failures <= 1 ? 0 : backoffMs(RESTART_BACKOFF, failures - 2))
 
-/** The place of a worker, which its successors take over. */
+/** A worker's slot, which persists across restarts. */
 interface Post<W> {
   readonly number: number
   worker: W | undefined
-  /** Its id in the cluster, once it has one. */
+  /** The worker's node id, once assigned. */
   node: number | undefined
   isServing: boolean
   beganMs: number
@@ -61,10 +59,10 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
   readonly #dealer: Dealer<C>
   readonly #options: WorkerTeamOptions<W>
   readonly #posts: readonly Post<W>[]
-  /** Called when a worker serves, or has ended. */
+  /** Called when a worker becomes ready or exits. */
   #onChange: () => void = () => undefined
   #isStopping = false
-  /** Those that ended are being buried. */
+  /** Pending `deregister` calls. */
   #burials: Promise<unknown> = Promise.resolve()
 
   constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }, dealer: Dealer<C>, options: WorkerTeamOptions<W>) {
@@ -83,17 +81,17 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
     }))
   }
 
-  /** Those that serve, by number. */
+  /** Ready workers by number. */
   get serving(): ReadonlyMap<number, W> {
     return new Map(this.#posts.flatMap(({ number, worker, isServing }) => (isServing && worker !== undefined ? [[number, worker]] : [])))
   }
 
-  /** Resolves when each worker serves, or has failed once. Rejects when all have failed. */
+  /** Resolves when every worker is ready or has failed once. Rejects if all failed. */
   async start(): Promise<void> {
     for (const post of this.#posts) this.#begin(post)
     await this.#until(() => this.#isStopping || this.#posts.every(({ isServing, failures }) => isServing || failures > 0))
-    if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node stops')
-    if (this.serving.size === 0) throw new PlatformError(ERROR_CODES.notReady, 'no worker could start: the lines before this one say why')
+    if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
+    if (this.serving.size === 0) throw new PlatformError(ERROR_CODES.notReady, 'no worker could start: see the preceding log lines')
     this.#dealer.open()
   }
 
@@ -102,7 +100,7 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
     this.#onChange()
   }
 
-  /** The workers say goodbye to their clients, all at the same time. */
+  /** Shuts all workers down gracefully and in parallel. */
   async stop(): Promise<void> {
     this.#isStopping = true
     for (const { timer } of this.#posts) timer?.cancel()
@@ -125,7 +123,7 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
   }
 
   warnings(): readonly string[] {
-    return this.#posts.filter(({ isServing }) => !isServing).map(({ number }) => `worker ${number} has ended, and is started again`)
+    return this.#posts.filter(({ isServing }) => !isServing).map(({ number }) => `worker ${number} exited and is restarting`)
   }
 
   #begin(post: Post<W>): void {
@@ -163,7 +161,7 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
     post.failures = wasSound ? 0 : post.failures + 1
     if (!this.#isStopping) {
       const waitMs = pauseMs(post.failures)
-      this.#logger.log('warn', 'a worker has ended: its clients connect anew, and it is started again', {
+      this.#logger.log('warn', 'a worker exited and will be restarted; its clients must reconnect', {
         worker: number,
         how,
         wait_ms: waitMs,
@@ -178,9 +176,9 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
     try {
       await this.#options.bury(node)
     } catch (error) {
-      // The others notice that it is silent.
+      // Failure detection will fence the worker instead.
       if (!isPlatformError(error)) throw error
-      this.#logger.log('info', 'the cluster could not be told that a worker has ended', { node, reason: messageOf(error) })
+      this.#logger.log('info', 'could not report a worker exit to the cluster', { node, reason: messageOf(error) })
     }
   }
 

@@ -22,6 +22,6 @@ test('a database that sends without end is cut off before a client has to keep m
     bytes += chunk.length
   })
   const [error] = await once(client, 'error')
-  assert.match(error.message, /more than it can have about a user/)
+  assert.match(error.message, /too large for a user record/)
   assert.ok(bytes <= 1024 * 1024, `${bytes} bytes were taken`)
 })

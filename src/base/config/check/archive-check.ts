@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold in the [[archive]] tables, and between them and the topics that name them.
+// Validates [[archive]] tables and the topics that refer to them.
 import { isLinkLocal } from '../../ip-network.ts'
 import { hasReference } from '../../secret/reference.ts'
 import { hostUrls } from '../../text/host-urls.ts'
@@ -16,7 +16,7 @@ type TopicRow = Config['topic'][number]
 interface TypeRules {
   readonly required: readonly (keyof ArchiveRow)[]
   readonly optional: readonly (keyof ArchiveRow)[]
-  /** Of `url`; the first is the usual one. */
+  /** Allowed URL schemes; error messages suggest the first. */
   readonly schemes: readonly string[]
 }
 
@@ -34,7 +34,7 @@ const TYPES: Readonly<Record<ArchiveType, TypeRules>> = {
 
 const keysOfType = ({ required, optional }: TypeRules): readonly (keyof ArchiveRow)[] => [...required, ...optional]
 
-/** The keys that say where an archive is and how to get in. */
+/** The keys that hold an archive's location and credentials. */
 export const PLACE_KEYS: readonly (keyof ArchiveRow)[] = [...new Set(Object.values(TYPES).flatMap(keysOfType))]
 
 export function checkArchives(config: Config): readonly Conflict[] {
@@ -50,21 +50,21 @@ export function checkArchives(config: Config): readonly Conflict[] {
   ]
 }
 
-/** Between the keys of one [[topic]] table. Paths are names of its keys. */
+/** Conflicts within one [[topic]] table. Paths are relative to the table. */
 export function conflictsInTopic({ archive, keepLocal, storage, maxBytes }: TopicRow): readonly Conflict[] {
   const conflicts: Conflict[] = []
   const refuse = (path: string, expected: string): void => void conflicts.push({ path, expected })
   if (archive === undefined) {
-    if (keepLocal !== undefined) refuse('keep_local', 'archive = "NAME" beside it; without an archive, max_age says how long messages stay')
+    if (keepLocal !== undefined) refuse('keep_local', 'archive = "NAME" as well; without an archive, max_age says how long messages stay')
     return conflicts
   }
-  if (storage === 'memory') refuse('storage', '"segment" or "rocksdb" beside archive: only messages on disk move on to an archive')
+  if (storage === 'memory') refuse('storage', '"segment" or "rocksdb" together with archive: only messages on disk move on to an archive')
   if (maxBytes !== undefined)
-    refuse('max_bytes', 'none beside archive, where it would limit nothing: keep_local limits what the nodes keep, max_age the archive')
+    refuse('max_bytes', 'no value with archive, where it has no effect: keep_local limits what the nodes keep, max_age the archive')
   return conflicts
 }
 
-/** Between a [[topic]] table and the rest of the configuration. Only nodes with the role engine know the archives. */
+/** Conflicts between a [[topic]] table and the rest of the configuration. Only engine nodes know the archives. */
 export function conflictsWithNode(
   { archive, storage }: TopicRow,
   config: Pick<Config, 'roles' | 'archive' | 'engine'>,
@@ -78,7 +78,7 @@ export function conflictsWithNode(
     return [{ path: 'archive', expected: `the name of an [[archive]] table: ${meant === undefined ? known : `did you mean "${meant}"?`}` }]
   }
   if (storage !== undefined || config.engine.defaultStorage !== 'memory') return []
-  return [{ path: 'archive', expected: 'storage = "segment" or "rocksdb" beside it, since engine.default_storage is "memory"' }]
+  return [{ path: 'archive', expected: 'storage = "segment" or "rocksdb" as well, since engine.default_storage is "memory"' }]
 }
 
 function checkKeys(row: ArchiveRow): readonly Conflict[] {
@@ -105,7 +105,7 @@ function checkPlace(row: ArchiveRow, dataPath: string): readonly Conflict[] {
 
 export const OUTSIDE_OF_DATA = 'a directory outside of data_path: an archive has to outlive the data of the node'
 
-/** As far as the two texts tell. */
+/** Compares the paths lexically, without touching the file system. */
 export function isInside(path: string, directory: string): boolean {
   const partsOf = (text: string): readonly string[] => text.split('/').filter((part, at) => part !== '.' && (part !== '' || at === 0))
   const [inner, outer] = [partsOf(path), partsOf(directory)]
@@ -113,7 +113,7 @@ export function isInside(path: string, directory: string): boolean {
   return isComparable && outer.every((part, at) => inner[at] === part)
 }
 
-/** Completes 'expected …' for an address that the type can't use. */
+/** Completes 'expected …' for a URL that the archive type cannot use. */
 export function expectedOfUrl(row: ArchiveRow, text: string): string | undefined {
   const urls = row.type === 'postgresql' || row.type === 'mysql' ? hostUrls(text) : [text]
   return urls.map((url) => expectedOfHostUrl(row, url)).find((expected) => expected !== undefined)
@@ -129,12 +129,10 @@ function expectedOfHostUrl({ type, ca }: ArchiveRow, text: string): string | und
     text.includes('#') ||
     url.pathname.includes('@')
   )
-    return `an address that begins with ${schemes[0]}://${type === 's3' ? ' or http://' : '; a password with signs such as / ? # belongs into the key password'}`
-  if (isLinkLocal(url.hostname)) return 'another host: this is an address that only this machine and its neighbours know'
-  if (ca !== undefined && ['http:', 'redis:'].includes(url.protocol)) return `${url.protocol.replace(':', 's://')} beside ca`
+    return `an address that begins with ${schemes[0]}://${type === 's3' ? ' or http://' : '; put a password that contains / ? or # in the password key'}`
+  if (isLinkLocal(url.hostname)) return 'another host: link-local addresses are not allowed'
+  if (ca !== undefined && ['http:', 'redis:'].includes(url.protocol)) return `${url.protocol.replace(':', 's://')} together with ca`
   if (type === 's3' && url.href !== `${url.origin}/`)
-    return 'the server alone: bucket, prefix, access_key and secret_key are keys of their own'
-  return type === 'mysql' && url.pathname.length <= 1
-    ? 'the name of a database behind the host: mysql://USER@HOST:PORT/DATABASE'
-    : undefined
+    return 'the endpoint only: bucket, prefix, access_key and secret_key are separate keys'
+  return type === 'mysql' && url.pathname.length <= 1 ? 'the name of a database after the host: mysql://USER@HOST:PORT/DATABASE' : undefined
 }

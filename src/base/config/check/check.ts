@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold between keys. Each rule names the key that the reader should change.
+// Cross-key validation. Each conflict names the key that the operator should change.
 
 import { checkOrders, checkSources } from '../authentication.ts'
 import type { Conflict } from '../problem.ts'
@@ -13,7 +13,7 @@ import { checkPorts } from './port-check.ts'
 import { repetitionsOf } from './repetition.ts'
 import { checkSecurity } from './security-check.ts'
 
-/** Between keys, and between keys and lists. `isSet` tells whether a key was given a value, instead of having its default. */
+/** Checks constraints that span keys and lists. `isSet` tells an explicit value from a default. */
 export function checkRelations(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
   return [
     ...checkListeners(config, isSet),
@@ -27,7 +27,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
   ]
 }
 
-/** Inside each list. */
+/** Checks the constraints within each list. */
 export const checkLists = (config: Config): readonly Conflict[] => [
   ...checkTopics(config),
   ...checkViews(config),
@@ -36,13 +36,12 @@ export const checkLists = (config: Config): readonly Conflict[] => [
   ...checkMessages(config),
 ]
 
-/** A node on its own does everything. One of several may leave something to the others. */
+/** A standalone node needs all roles. */
 function checkRoles({ roles, metaAddrs }: Config): readonly Conflict[] {
   if (roles.length === 3 || metaAddrs.length > 0) return []
   return [{ path: 'roles', expected: 'all three roles, or some of them together with meta_addrs' }]
 }
 
-/** Where there are no clients, nobody needs processes for them. */
 const checkWorkers = ({ roles, broker }: Config): readonly Conflict[] =>
   broker.workers === 1 || roles.includes('broker')
     ? []
@@ -50,7 +49,7 @@ const checkWorkers = ({ roles, broker }: Config): readonly Conflict[] =>
 
 /** A log that cannot hold one packet of the largest size would refuse it for ever, or drop it at once. */
 function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean): readonly Conflict[] {
-  // A small log is no mistake of somebody who has never asked for large packets.
+  // A small log is an error only if the operator chose the packet size explicitly.
   if (!isSet('mqtt.max_packet_size')) return []
   const buffers = [
     ['engine.memory_bytes', engine.memoryBytes],
@@ -60,7 +59,6 @@ function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean):
   return buffers.filter(([, bytes]) => bytes < mqtt.maxPacketSize).map(([path]) => ({ path, expected }))
 }
 
-/** The first match decides, so a second table of the same filter would never have an effect. */
 const checkViews = ({ kafka }: Config): readonly Conflict[] =>
   repetitionsOf(kafka.topic.map(({ name }) => name)).map(({ index, first }) => ({
     path: `${rowPath('kafka.topic', index)}.name`,

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold between the keys of a cluster.
+// Validates the cluster keys.
 import { isLoopback } from '../../address.ts'
 import { onlyServesClients } from '../../broker-node.ts'
 import type { Conflict } from '../problem.ts'
 import type { Config } from '../schema.ts'
 import { formatDuration } from '../text/duration.ts'
 
-/** Elections must not be caused by a beat or two that are late (R16). */
+/** A few late heartbeats must not trigger an election. */
 const HEARTBEATS_IN_ELECTION_TIMEOUT = 10
 
 export const checkCluster = (config: Config, isSet: (path: string) => boolean): readonly Conflict[] => [
@@ -23,21 +23,21 @@ export const mayBeAssignedId = ({ roles, metaAddrs, join }: Config, isSet: (path
   roles.includes('engine') && !roles.includes('meta') && metaAddrs.length > 0 && !isSet('node_id') && (join || !isSet('join'))
 
 function checkMembers({ nodeId, metaAddrs, join, roles }: Config): readonly Conflict[] {
-  // It is given its id.
+  // A broker-only node is assigned its id.
   if (onlyServesClients(roles)) return []
   if (join) return metaAddrs.length > 0 ? [] : [{ path: 'join', expected: 'false, or meta_addrs that names nodes of the cluster to join' }]
   if (metaAddrs.length === 0 || metaAddrs.some(({ node }) => node === nodeId)) return []
   return [{ path: 'node_id', expected: 'one of those in meta_addrs, or join = true for a node that is added to the cluster later' }]
 }
 
-/** What the token gives must be there at the next start, when nobody takes it any more. */
+/** The fetched secret must be persisted, because the token may be invalid by the next start. */
 const checkToken = ({ joinToken, secretFile }: Config['cluster']): readonly Conflict[] =>
   joinToken === '' || secretFile !== ''
     ? []
-    : [{ path: 'cluster.secret_file', expected: 'a file beside cluster.join_token: the node keeps the secret there that it gets' }]
+    : [{ path: 'cluster.secret_file', expected: 'a file when cluster.join_token is set: the node stores the fetched secret there' }]
 
 const checkSecret = ({ secret, secretFile }: Config['cluster']): readonly Conflict[] =>
-  secret === '' || secretFile === '' ? [] : [{ path: 'cluster.secret_file', expected: 'none beside cluster.secret: give one of the two' }]
+  secret === '' || secretFile === '' ? [] : [{ path: 'cluster.secret_file', expected: 'either this key or cluster.secret, not both' }]
 
 function checkCertificates({ tlsCert, tlsKey, tlsCa }: Config['cluster']): readonly Conflict[] {
   const files = [
@@ -51,7 +51,7 @@ function checkCertificates({ tlsCert, tlsKey, tlsCa }: Config['cluster']): reado
     : missing.map(([path]) => ({ path, expected: 'a file: tls_cert, tls_key and tls_ca go together' }))
 }
 
-/** Nothing between the nodes is open to others. */
+/** A peer port that other machines can reach requires authentication. */
 function checkProtection({ nodeIp, metaAddrs, cluster }: Config): readonly Conflict[] {
   const { secret, secretFile, tlsCert } = cluster
   if (metaAddrs.length === 0 || isLoopback(nodeIp) || secret !== '' || secretFile !== '' || tlsCert !== '') return []

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold between the keys of listeners.
+// Validates the listener keys.
 import { isLoopback } from '../../address.ts'
 import { hasOutsideSources } from '../authentication.ts'
 import { isTls, isWebSocket, kafkaListenersOf, type ListenerSettings, listenersOf } from '../listener.ts'
@@ -18,7 +18,7 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
   ]
 }
 
-/** A listener that others can reach, without authentication, must have been asked for. */
+/** Exposing an unauthenticated listener to other machines requires an explicit opt-in. */
 function checkExposure(
   { security, authentication, listener: rows }: Config,
   listeners: readonly ListenerSettings[],
@@ -35,7 +35,7 @@ function checkExposure(
   for (const { name, host, hostPath, admission, proxy } of listeners) {
     if (admission.allowAnonymous !== undefined) continue
     if (!isLoopback(host)) exposed.set(hostPath, `a loopback address such as "127.0.0.1", ${reason}`)
-    // A proxy brings clients of other machines to a loopback address too.
+    // A proxy exposes even a loopback listener to remote clients.
     else if (proxy !== undefined) exposed.set(proxy.protocolKey ?? forwardedKeyOf(name), `false, ${reason}`)
   }
   return [...exposed].map(([path, expected]) => ({ path, expected }))
@@ -56,18 +56,18 @@ function checkTls({ tls, kafka, admin }: Config): readonly Conflict[] {
   return [{ path: 'tls.ca', expected: `a file, because tls.verify_client is "${tls.verifyClient}"` }]
 }
 
-/** A key that has no effect is a misunderstanding: somebody believes that it protects something. */
+/** Rejects keys that have no effect on the transport: the operator may be relying on them for protection. */
 function checkRow(row: Config['listener'][number], settings: ListenerSettings, path: string): readonly Conflict[] {
   const fail = (expected: string): readonly Conflict[] => [{ path, expected }]
   const { transport } = row
   if (!isWebSocket(transport) && (row.path !== undefined || row.origins !== undefined)) {
-    return fail(`neither path nor origins, because "${transport}" is no WebSocket`)
+    return fail(`neither path nor origins, because "${transport}" is not a WebSocket transport`)
   }
   if (!isWebSocket(transport) && row.forwardedFor === true)
-    return fail(`proxy_protocol instead of forwarded_for, because "${transport}" is no WebSocket`)
+    return fail(`proxy_protocol instead of forwarded_for, because "${transport}" is not a WebSocket transport`)
   if (!isTls(transport)) {
     const isSecured = [row.cert, row.key, row.ca, row.verifyClient, row.identity].some((value) => value !== undefined)
-    return isSecured ? fail(`none of cert, key, ca, verify_client and identity, because "${transport}" is without TLS`) : []
+    return isSecured ? fail(`none of cert, key, ca, verify_client and identity, because "${transport}" does not use TLS`) : []
   }
   const { tls } = settings
   if (tls === undefined) return fail('cert and key, both here or both in [tls]')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold between the keys of [[mqtt.rewrite]].
+// Validates [[mqtt.rewrite]] rules.
 import { LinearRegex } from '../../text/linear-regex.ts'
 import { hasWildcard } from '../../topic-filter.ts'
 import type { Conflict } from '../problem.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// No two servers of a node can have the same port of the same address. The system would refuse the second one, and name neither key.
+// Detects port collisions within a node. The operating system's bind error would name neither key.
 import { joinAddress } from '../../address.ts'
 import { kafkaListenersOf, listenersOf } from '../listener.ts'
 import type { Conflict } from '../problem.ts'
@@ -17,13 +17,13 @@ export function checkPorts(config: Config, isSet: (path: string) => boolean): re
   return places.flatMap((place, index): readonly Conflict[] => {
     const other = places.slice(0, index).find(({ host, port }) => port === place.port && overlap(host, place.host))
     if (other === undefined) return []
-    // Whoever set one of the two is not helped by being told of the other.
+    // Blame the key that the operator set, not the one left at its default.
     const [changed, kept] = isSet(place.path) || !isSet(other.path) ? [place, other] : [other, place]
     return [{ path: changed.path, expected: `a port of its own: ${kept.path} has ${joinAddress(kept.host, kept.port)} already` }]
   })
 }
 
-/** What the node opens. */
+/** Every address that the node will bind. */
 function placesOf(config: Config): readonly Place[] {
   const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker } = config
   const listeners = roles.includes('broker') ? listenersOf(config) : []
@@ -43,7 +43,7 @@ function placesOf(config: Config): readonly Place[] {
   ]
 }
 
-/** Whether both are reached at some address. "::" is for IPv4 too. What a name stands for is left to the system. */
+/** "::" also covers IPv4. Host names are not resolved. */
 const overlap = (one: string, other: string): boolean => one === other || isAll(one, other) || isAll(other, one)
 
 const isAll = (host: string, other: string): boolean => host === '::' || (host === '0.0.0.0' && !other.includes(':'))

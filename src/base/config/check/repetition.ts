@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds what stands more than once in a list. In one pass: a file may hold 100,000 rules.
+// Finds duplicates in one pass, since a file may hold 100,000 rules.
 
 export interface Repetition {
   readonly index: number
-  /** Where the same stands first. */
+  /** Index of the first occurrence. */
   readonly first: number
 }
 

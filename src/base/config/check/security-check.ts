@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold between the keys of [security].
+// Validates users and ACL rules.
 import { userNameOf } from '../../text/saslprep.ts'
 import type { Conflict } from '../problem.ts'
 import { type Config, rowPath } from '../schema.ts'
@@ -22,10 +22,10 @@ const checkUsers = ({ users }: Config['security']): readonly Conflict[] => [
   })),
 ]
 
-/** A condition that is never looked at is a misunderstanding, and with access rules those are dear. */
+/** Rejects a condition that would be ignored, because the rule would match more than its author expects. */
 const checkRules = ({ acl }: Config['security']): readonly Conflict[] =>
   acl.flatMap(({ action, retain }, index) =>
     action === 'subscribe' && retain !== undefined
-      ? [{ path: `${rowPath(ACL, index)}.retain`, expected: 'no such key beside action = "subscribe", which retain says nothing about' }]
+      ? [{ path: `${rowPath(ACL, index)}.retain`, expected: 'no value with action = "subscribe": retain applies only to publishes' }]
       : [],
   )

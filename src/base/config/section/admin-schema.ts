@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys of [admin]: who may use the admin API. Its address is http_host and http_port.
+// The keys of [admin]. The server's address is set by http_host and http_port.
 
 import { boolean, choice, duration, section } from '../key.ts'
 import { secret } from '../secret-key.ts'
@@ -7,12 +7,12 @@ import { secret } from '../secret-key.ts'
 const REGISTRY_OPENINGS = ['none', 'read', 'register'] as const
 export type RegistryOpening = (typeof REGISTRY_OPENINGS)[number]
 
-export const ADMIN = section('The admin API. Its operators are no users of MQTT.', {
+export const ADMIN = section('The admin API. Operator accounts are separate from MQTT users.', {
   password: secret({
     default: '',
     pattern: /^$|^.{8,1024}$/su,
     expected: '8 to 1024 characters, or nothing',
-    text: 'Password of the operator admin, set anew at each start. Without one, the first start draws a password and writes it to data_path/admin-password.',
+    text: 'Password of the operator "admin", applied at every start. If empty, the first start generates one and writes it to data_path/admin-password.',
   }),
   tokenLifetime: duration({ default: '1h', min: '1m', max: '30d', text: 'How long a login is valid.' }),
   tls: boolean({
@@ -26,6 +26,6 @@ export const ADMIN = section('The admin API. Its operators are no users of MQTT.
   registryOpen: choice({
     default: 'none',
     values: REGISTRY_OPENINGS,
-    text: 'What callers of the schema registry at /registry may do without credentials: "none", "read", or "register", which also lets them add schemas and set their compatibility. For networks where everybody who reaches the port is trusted.',
+    text: 'Unauthenticated access to the schema registry at /registry. "register" also allows adding schemas and setting their compatibility. For trusted networks only.',
   }),
 })

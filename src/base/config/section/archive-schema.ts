@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Archives, and the keys of [[topic]] that send topics there.
+// The keys of [[archive]], and the [[topic]] keys that refer to an archive.
 
 import { type Column, choice, duration, optional, size, tables, text } from '../key.ts'
 import { secret } from '../secret-key.ts'
@@ -14,7 +14,7 @@ export const TOPIC_ARCHIVE = {
       example: 'cold',
       pattern: ARCHIVE_NAME,
       expected: 'the name of an [[archive]] table',
-      text: 'The archive that keeps its stored messages for max_age. Readers do not notice whether a message comes from there.',
+      text: 'Archive that keeps the stored messages until max_age. Reads from the archive are transparent to consumers.',
     }),
   ),
   keepLocal: optional(
@@ -22,7 +22,7 @@ export const TOPIC_ARCHIVE = {
       example: '1d',
       min: '1s',
       max: '36500d',
-      text: 'Age at which messages that are in the archive leave the disks of the nodes. Without it they leave by engine.retention, or when room runs short.',
+      text: 'Age at which archived messages are deleted from local disks. If unset, engine.retention and free disk space decide.',
     }),
   ),
 }
@@ -38,7 +38,7 @@ const TYPE_ALIASES: Readonly<Record<string, ArchiveType>> = {
   valkey: 'redis',
 }
 
-/** For a type of storage that is a type of archive here, as "S3", "MinIO" and "Mysql" of the RobustMQ in Rust. */
+/** Advice for storage types of the Rust RobustMQ ("S3", "MinIO", "Mysql") that are archive types here. */
 export function explainStorage(value: unknown): string | undefined {
   const written = spelling(String(value))
   const type = ARCHIVE_TYPES.find((known) => known === written) ?? new Map(Object.entries(TYPE_ALIASES)).get(written)
@@ -47,7 +47,7 @@ export function explainStorage(value: unknown): string | undefined {
   return `"segment", "rocksdb" or "memory": messages are stored on the nodes first, and move on to an archive. For that, ${way} (docs/data/archive-types.md)`
 }
 
-/** Of the keys that a table leaves out. Sizes in bytes, durations in milliseconds. */
+/** Sizes in bytes, durations in milliseconds. */
 export const ARCHIVE_DEFAULTS = Object.freeze({
   packBytes: 16 * 1024 * 1024,
   packAge: 3_600_000,
@@ -65,25 +65,25 @@ const credential = (example: string, meaning: string, { isPublicUrl = false } = 
   )
 
 export const ARCHIVES = tables(
-  'Archives: places outside of the cluster that keep the older messages of the topics that name them. All nodes with the role engine need the same tables. Each type takes some of the keys: docs/data/archive-types.md.',
+  'External storage for the older messages of topics that refer to it. All engine nodes need the same tables. Each description names the archive types that use the key.',
   {
     name: text({
       example: 'cold',
       pattern: ARCHIVE_NAME,
       expected: '1 to 64 letters, digits, ".", "_" or "-"',
-      text: 'What [[topic]] tables call it. Stored messages refer to this name: keep it.',
+      text: 'Name used in [[topic]] tables. Stored data refers to it, so do not change it.',
     }),
-    type: choice({ example: 's3', values: ARCHIVE_TYPES, aliases: TYPE_ALIASES, text: 'What kind of place it is.' }),
+    type: choice({ example: 's3', values: ARCHIVE_TYPES, aliases: TYPE_ALIASES, text: 'Storage backend.' }),
     path: optional(
       text({
         example: '/mnt/nas/robustmq',
         ...DIRECTORY,
-        text: 'directory: where it is, outside of data_path. It must exist, and in a cluster all nodes must see the same one.',
+        text: 'directory: an existing directory outside data_path. In a cluster, all nodes must share it.',
       }),
     ),
     url: credential(
       'https://s3.eu-central-1.amazonaws.com',
-      's3: the server, without the bucket; left out, that of Amazon in the region. Databases: postgresql://USER@HOST:PORT/DATABASE, mysql://USER@HOST:PORT/DATABASE, redis://USER@HOST:PORT/NUMBER or rediss://.',
+      's3: the endpoint without the bucket; defaults to the AWS endpoint of the region. Databases: postgresql://USER@HOST:PORT/DATABASE, mysql://USER@HOST:PORT/DATABASE, redis://USER@HOST:PORT/NUMBER or rediss://.',
       { isPublicUrl: true },
     ),
     bucket: optional(
@@ -99,7 +99,7 @@ export const ARCHIVES = tables(
         example: 'eu-central-1',
         pattern: /^[\w-]{1,64}$/,
         expected: 'the name of a region',
-        text: 's3: region of the bucket. Left out, the one that url names, else us-east-1.',
+        text: 's3: region of the bucket. Default: the region in url, otherwise us-east-1.',
       }),
     ),
     prefix: optional(
@@ -107,7 +107,7 @@ export const ARCHIVES = tables(
         example: 'robustmq',
         pattern: /^(?=.{1,256}$)(?:\w[\w.:=-]*(?:\/|$))+$/,
         expected: 'up to 256 letters, digits, ".", "_", "-", ":" or "=", in parts that "/" separates',
-        text: 's3, redis: what the names of all objects or keys begin with. Left out, nothing in S3 and "robustmq" in Redis.',
+        text: 's3, redis: prefix of all object names or keys. Default: none for S3, "robustmq" for Redis.',
       }),
     ),
     addressing: optional(
@@ -115,26 +115,26 @@ export const ARCHIVES = tables(
         example: 'virtual',
         values: ['path', 'virtual'],
         aliases: { 'virtual-host': 'virtual', 'virtual-hosted': 'virtual' },
-        text: 's3: whether the bucket is named in the path, or before the name of the host. Left out, "virtual" at Amazon and "path" elsewhere.',
+        text: 's3: path-style or virtual-hosted-style requests. Default: "virtual" for AWS, otherwise "path".',
       }),
     ),
-    accessKey: credential('${env:AWS_ACCESS_KEY_ID}', 's3: name of the key.'),
-    secretKey: credential('${env:AWS_SECRET_ACCESS_KEY}', 's3: the key itself.'),
-    sessionToken: credential('${file:/run/secrets/s3-token}', 's3: the token that goes with a temporary key.'),
-    password: credential('${env:ARCHIVE_PASSWORD}', 'Databases: the password of the user in url. Unlike one in url, it needs no escapes.'),
+    accessKey: credential('${env:AWS_ACCESS_KEY_ID}', 's3: access key id.'),
+    secretKey: credential('${env:AWS_SECRET_ACCESS_KEY}', 's3: secret access key.'),
+    sessionToken: credential('${file:/run/secrets/s3-token}', 's3: session token of temporary credentials.'),
+    password: credential('${env:ARCHIVE_PASSWORD}', 'Databases: password of the user in url. Needs no percent-encoding here.'),
     table: optional(
       text({
         example: ARCHIVE_DEFAULTS.table,
         pattern: /^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/,
-        expected: 'a name of small letters, digits and "_", perhaps behind that of a schema and a "."',
-        text: 'postgresql, mysql: the table, which is created when it is missing. Left out, robustmq_archive.',
+        expected: 'a name of lower-case letters, digits and "_", optionally qualified as schema.table',
+        text: 'postgresql, mysql: table name; created if missing. Default: robustmq_archive.',
       }),
     ),
     ca: optional(
       text({
         example: '/etc/robustmq/archive-ca.pem',
         ...FILE,
-        text: 'All but directory: the authority that signed the certificate of the server, in PEM. Left out, those that Node.js trusts.',
+        text: 'All types except directory: PEM file with the CA of the server certificate. Default: the CAs that Node.js trusts.',
       }),
     ),
     timeout: optional(
@@ -142,7 +142,7 @@ export const ARCHIVES = tables(
         example: '30s',
         min: '100ms',
         max: '1h',
-        text: 'Time that a call may take for each 4 MiB that it moves; then it is given up and made again later. Left out, 30s.',
+        text: 'Request timeout per 4 MiB transferred. Requests that time out are retried later. Default: 30s.',
       }),
     ),
     packBytes: optional(
@@ -150,7 +150,7 @@ export const ARCHIVES = tables(
         example: '16MiB',
         min: '4KiB',
         max: '256MiB',
-        text: 'Messages go to the archive in packs: one is made when so many bytes of a log wait. Left out, 16MiB.',
+        text: 'Target size of a pack, the object that holds archived messages of one log. Default: 16MiB.',
       }),
     ),
     packAge: optional(
@@ -158,7 +158,7 @@ export const ARCHIVES = tables(
         example: '1h',
         min: '1s',
         max: '30d',
-        text: 'A smaller pack is made when its oldest message has waited so long. Left out, 1h.',
+        text: 'A smaller pack is written once its oldest message reaches this age. Default: 1h.',
       }),
     ),
     maxAge: optional(
@@ -167,7 +167,7 @@ export const ARCHIVES = tables(
         min: '1s',
         max: '36500d',
         never: true,
-        text: 'Age at which messages are deleted for good, of topics that have no max_age of their own. Left out, never.',
+        text: 'Retention of archived messages for topics without their own max_age. Default: never.',
       }),
     ),
     deleteAfter: optional(
@@ -175,7 +175,7 @@ export const ARCHIVES = tables(
         example: '15m',
         min: '1s',
         max: '365d',
-        text: 'How long a pack stays when nothing refers to it any more: readers may be in the middle of it. Left out, 15m.',
+        text: 'Grace period before an unreferenced pack is deleted, so that readers can finish. Default: 15m.',
       }),
     ),
     snapshotInterval: optional(
@@ -184,7 +184,7 @@ export const ARCHIVES = tables(
         min: '1s',
         max: '365d',
         never: true,
-        text: 'Time between two snapshots of sessions, retained messages and settings, from which a cluster can be restored. Left out, 1h.',
+        text: 'Interval between snapshots of sessions, retained messages and settings, from which a cluster can be restored. Default: 1h.',
       }),
     ),
   },

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys of [authentication]: who is asked, beside [[security.users]], whether a client is who it says to be.
+// The keys of [authentication]: external sources that verify client credentials.
 
 import { choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { FILE } from '../text/place.ts'
 
-/** [[security.users]] and the users that the cluster keeps, in an order of sources. */
+/** The source name that stands for [[security.users]] and the users stored in the cluster. */
 export const BUILT_IN_USERS = 'users'
 
 const NAME = {
@@ -16,7 +16,6 @@ const WORDS = { pattern: /^[^\0]{1,1024}$/su, expected: '1 to 1024 characters' }
 const SECRET = { pattern: /^[^\0]{1,4096}$/su, expected: '1 to 4096 characters' } as const
 const WEB = { pattern: /^https?:\/\/[^\s/?#@]+([/?][^\s#]*)?$/, expected: 'an address that begins with http:// or https://' } as const
 
-/** What is taken for the optional keys of a source that are left out. */
 export const SOURCE_DEFAULTS = Object.freeze({ timeoutMs: 5_000, connections: 4, cacheMs: 0, leewayMs: 30_000 })
 
 export const JWT_ALGORITHMS: readonly string[] = [
@@ -36,49 +35,49 @@ export const JWT_ALGORITHMS: readonly string[] = [
 const PLACEHOLDER = /%[uca]/
 const QUOTED_PLACEHOLDER = /^[^']*('[^']*'[^']*)*'[^']*%[uca]/
 
-const name = (example: string) => text({ example, ...NAME, text: 'Name of the source, for the order in which they are asked.' })
+const name = (example: string) => text({ example, ...NAME, text: 'Name used in authentication.sources.' })
 
 const timeout = optional(
   duration({
     example: '5s',
     min: '100ms',
     max: '1m',
-    text: 'How long an answer may take, from the moment that a client wants it; 5s when left out. Without one the client is refused.',
+    text: 'Timeout of a request, including time spent queued. On timeout the client is refused. Default: 5s.',
   }),
 )
 
-/** Of every source that is asked about each client. */
+/** Keys common to the sources that are queried per login. */
 const ASKED = {
   timeout,
   connections: optional(
-    integer({ example: 4, min: 1, max: 256, text: 'Connections to it, which are questions at a time; 4 when left out.' }),
+    integer({ example: 4, min: 1, max: 256, text: 'Connection pool size, which also limits concurrent requests. Default: 4.' }),
   ),
   cache: optional(
     duration({
       example: '1m',
       min: '1s',
       max: '1d',
-      text: 'How long its answer holds for a client that gives the same name, password, client id and address again. Left out, it is asked each time.',
+      text: 'How long a result is cached for the same user name, password, client id and address. Default: no caching.',
     }),
   ),
 }
 
-/** Of sources that keep hashes. */
+/** Keys common to the sources that store password hashes. */
 const HASHED = {
   passwordFormat: optional(
     choice({
       example: 'sha256-salt',
       values: ['described', 'sha256', 'salt-sha256', 'sha256-salt', 'pbkdf2-sha256', 'pbkdf2-sha512', 'plain'],
-      text: 'How passwords are stored. "described", when left out: the hash says what it is ($2b$ of bcrypt, $argon2id$, pbkdf2 as Mosquitto and Django write it, and those of robustmq --hash-password). "salt-sha256" has the salt before the password, "sha256-salt" after it; these and pbkdf2 are in hexadecimal or base64. "plain" is readable by whoever reads the database.',
+      text: 'Format of stored passwords. The default, "described", takes self-describing hashes: bcrypt, argon2id, Mosquitto or Django PBKDF2, and the output of robustmq --hash-password. "salt-sha256" prepends the salt and "sha256-salt" appends it; these and PBKDF2 are hex or base64. "plain" exposes passwords to anyone who can read the database.',
     }),
   ),
   iterations: optional(
-    integer({ example: 100_000, min: 1, max: 10_000_000, text: 'Iterations of pbkdf2-sha256 and pbkdf2-sha512, which need it.' }),
+    integer({ example: 100_000, min: 1, max: 10_000_000, text: 'Iteration count; required for pbkdf2-sha256 and pbkdf2-sha512.' }),
   ),
 }
 
 const JWT = tables(
-  'JSON Web Tokens (RFC 7519), which clients give as their password. Their keys are one of secret, public_key and jwks_url. Clients are disconnected when their token expires.',
+  'JSON Web Tokens (RFC 7519), sent as the password. Set exactly one of secret, public_key and jwks_url. Clients are disconnected when their token expires.',
   {
     name: name('tokens'),
     secret: optional(
@@ -90,14 +89,14 @@ const JWT = tables(
       }),
     ),
     publicKey: optional(
-      text({ example: 'tls/issuer.pem', ...FILE, text: 'File in PEM with a public key or certificate, read again when it changes.' }),
+      text({ example: 'tls/issuer.pem', ...FILE, text: 'PEM file with a public key or certificate; reloaded when it changes.' }),
     ),
     jwksUrl: optional(
       secret({
         example: 'https://login.example/keys',
         isPublicUrl: true,
         ...WEB,
-        text: 'Where the issuer publishes its keys (RFC 7517). Asked again every 5 minutes, and for a key that is not known at most every 30 seconds.',
+        text: 'JWKS endpoint (RFC 7517). Refreshed every 5 minutes, and at most every 30 seconds for an unknown key.',
       }),
     ),
     algorithms: optional(
@@ -105,46 +104,46 @@ const JWT = tables(
         example: ['RS256'],
         pattern: { test: (algorithm) => JWT_ALGORITHMS.includes(algorithm) },
         expected: `one of ${JWT_ALGORITHMS.join(', ')}`,
-        text: 'Signatures that are accepted; left out, all that fit the key.',
+        text: 'Accepted signature algorithms. Default: all that match the key.',
       }),
     ),
     issuer: optional(
-      text({ example: 'https://login.example', ...WORDS, text: 'The claim iss. Tokens of others are for the next source.' }),
+      text({ example: 'https://login.example', ...WORDS, text: 'Expected iss claim. Tokens from other issuers pass to the next source.' }),
     ),
-    audience: optional(text({ example: 'robustmq', ...WORDS, text: 'What the claim aud must have.' })),
+    audience: optional(text({ example: 'robustmq', ...WORDS, text: 'Value that the aud claim must contain.' })),
     userClaim: optional(
-      text({ example: 'sub', ...WORDS, text: 'The claim that is the user name; sub when left out. The name in CONNECT does not matter.' }),
+      text({ example: 'sub', ...WORDS, text: 'Claim that holds the user name; the name in CONNECT is ignored. Default: sub.' }),
     ),
     rightsClaim: optional(
       text({
         example: 'mqtt',
         ...WORDS,
-        text: 'A claim with rights: {"publish": ["a/#"], "subscribe": ["b/+"], "superuser": false}, each if wanted. Left out, tokens give none.',
+        text: 'Claim that holds permissions: {"publish": ["a/#"], "subscribe": ["b/+"], "superuser": false}, all optional. If unset, tokens carry no permissions.',
       }),
     ),
-    leeway: optional(duration({ example: '30s', min: '0s', max: '10m', text: 'How far the clocks may differ; 30s when left out.' })),
+    leeway: optional(duration({ example: '30s', min: '0s', max: '10m', text: 'Allowed clock skew. Default: 30s.' })),
     timeout,
   },
   { reload: true },
 )
 
 const HTTP = tables(
-  'A web service. It gets a POST with user_name, password, client_id and address in JSON, and answers 200 with {"result": "allow"}, "deny", or "ignore" for the next source; also with superuser, publish and subscribe, as in the rights of tokens.',
+  'An HTTP service. It receives a JSON POST with user_name, password, client_id and address, and responds 200 with {"result": "allow"}, "deny", or "ignore" to try the next source. The response may include superuser, publish and subscribe, as in a JWT rights_claim.',
   {
     name: name('service'),
     url: secret({
       example: 'https://users.example/mqtt',
       isPublicUrl: true,
       pattern: /^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/,
-      expected: 'an address that begins with http:// or https://, without "?"; secrets belong into authorization',
-      text: 'Its address.',
+      expected: 'an address that begins with http:// or https://, without "?"; secrets belong in authorization',
+      text: 'URL of the service.',
     }),
     authorization: optional(
       secret({
         example: 'Bearer a-long-token',
         pattern: /^[\x20-\x7e]{1,4096}$/,
         expected: '1 to 4096 characters of ASCII',
-        text: 'The header Authorization of each request.',
+        text: 'Authorization header sent with each request.',
       }),
     ),
     ...ASKED,
@@ -160,13 +159,13 @@ const SQL = tables(
       example: 'postgresql://robustmq:secret@db.example/users',
       pattern: /^(postgres|postgresql|mysql):\/\/[^\s]+$/,
       expected: 'postgresql://USER:PASSWORD@HOST:PORT/DATABASE, or the same with mysql://',
-      text: 'Where it is, and who may read it.',
+      text: 'Connection URL, including credentials.',
     }),
     query: text({
       example: 'SELECT name AS user_name, password_hash, salt, superuser FROM mqtt_users WHERE name = %u',
       pattern: { test: (query) => PLACEHOLDER.test(query) && !QUOTED_PLACEHOLDER.test(query) && !/;\s*\S/.test(query) },
-      expected: 'one SELECT with %u, %c or %a, which must not stand in quotes',
-      text: 'Gives user_name and password_hash, and if wanted salt, superuser, publish and subscribe, the last two as filters with commas between them, or in JSON. %u is the user name, %c the client id, %a the address; they are sent beside the query.',
+      expected: 'one SELECT with %u, %c or %a, which must not be quoted',
+      text: 'Query that returns user_name and password_hash, and optionally salt, superuser, publish and subscribe (filters, comma-separated or JSON). %u (user name), %c (client id) and %a (address) are bound as parameters.',
     }),
     ...HASHED,
     ...ASKED,
@@ -175,19 +174,19 @@ const SQL = tables(
 )
 
 const REDIS = tables(
-  'A Redis server with a hash for each user. Its fields are those that a database gives, without user_name.',
+  'A Redis server with one hash per user. The fields are the columns of an SQL source, without user_name.',
   {
     name: name('redis'),
     url: secret({
       example: 'redis://:secret@redis.example:6379/0',
       pattern: /^rediss?:\/\/[^\s]+$/,
       expected: 'redis://USER:PASSWORD@HOST:PORT/NUMBER, or rediss:// for TLS',
-      text: 'Where it is, and who may read it.',
+      text: 'Connection URL, including credentials.',
     }),
     key: text({
       example: 'mqtt_user:%u',
       pattern: /^[^%\0]{0,255}%u$/u,
-      expected: 'a text that ends with %u',
+      expected: 'a string that ends with %u',
       text: 'Key of the hash. %u is the user name.',
     }),
     ...HASHED,
@@ -197,7 +196,7 @@ const REDIS = tables(
 )
 
 const LDAP = tables(
-  'An LDAP directory. It checks the password itself.',
+  'An LDAP directory. Passwords are verified by binding as the user.',
   {
     name: name('directory'),
     url: secret({
@@ -205,17 +204,17 @@ const LDAP = tables(
       isPublicUrl: true,
       pattern: /^ldaps?:\/\/[^\s/?#@]+\/?$/,
       expected: 'ldap://HOST:PORT, or ldaps:// for TLS',
-      text: 'Where it is. Without TLS, passwords can be read on the way.',
+      text: 'Server URL. Without TLS, passwords travel in clear text.',
     }),
-    bindDn: optional(text({ example: 'cn=robustmq,dc=example', ...WORDS, text: 'Who looks for users; left out, nobody in particular.' })),
+    bindDn: optional(text({ example: 'cn=robustmq,dc=example', ...WORDS, text: 'DN used to search for users. Default: anonymous.' })),
     bindPassword: optional(secret({ example: 'secret', ...SECRET, text: 'The password of bind_dn.' })),
-    base: text({ example: 'ou=people,dc=example', ...WORDS, text: 'The entry below which users are.' }),
+    base: text({ example: 'ou=people,dc=example', ...WORDS, text: 'Base DN of the user search.' }),
     userAttribute: optional(
       text({
         example: 'uid',
         pattern: /^[A-Za-z][A-Za-z0-9-]{0,63}$/,
         expected: 'the name of an attribute',
-        text: 'That holds the user name; uid when left out.',
+        text: 'Attribute that holds the user name. Default: uid.',
       }),
     ),
     filter: optional(
@@ -223,7 +222,7 @@ const LDAP = tables(
         example: '(objectClass=person)',
         pattern: /^\(.{1,1024}\)$/su,
         expected: 'a filter in parentheses',
-        text: 'Which entries are users; all when left out.',
+        text: 'Search filter that selects user entries. Default: all entries.',
       }),
     ),
     ...ASKED,
@@ -232,13 +231,13 @@ const LDAP = tables(
 )
 
 export const AUTHENTICATION = section(
-  'Who is asked whether a client that gives a user name and a password, or a token, is who it says to be. The first source that knows the user decides, and one that cannot tell refuses. Packages of npm that a source needs are loaded when it is first asked.',
+  'Sources that verify passwords and tokens. The first source that knows the user decides; if a source fails, the client is refused. Drivers are loaded on first use.',
   {
     sources: texts({
       default: [],
       ...NAME,
       reload: true,
-      text: 'Their names, in the order in which they are asked; "users" are those of [[security.users]]. Without any: "users", then jwt, http, sql, redis and ldap, each as in the file.',
+      text: 'Source names in query order; "users" stands for the built-in users. If empty: "users", then jwt, http, sql, redis and ldap, each in file order.',
     }),
     jwt: JWT,
     http: HTTP,

@@ -24,12 +24,12 @@ export const SIMPLE_LISTENERS = {
   wsOrigins: texts({
     default: [],
     ...ORIGIN,
-    text: 'Origins of web pages on other hosts that may connect by WebSocket, such as "https://app.example"; "*" for all. Pages of the same host may, and clients that are no browsers. Without any, pages of all hosts may connect where every client needs a password, and none where it does not.',
+    text: 'Origins allowed to open cross-origin WebSocket connections; "*" for all. Same-host pages and non-browser clients are always allowed. If empty, cross-origin pages are allowed only where every client must authenticate.',
   }),
   wsPath: text({
     default: '/mqtt',
     ...PATH,
-    text: 'Path of WebSocket requests, beside "/mqtt" and "/", which are always served; any other is answered with 404.',
+    text: 'WebSocket path, in addition to "/mqtt" and "/". Other paths return 404.',
   }),
   proxyProtocol: boolean({
     default: false,
@@ -42,74 +42,70 @@ export const SIMPLE_LISTENERS = {
 }
 
 export const TLS = section(
-  'Certificates of the listeners with TLS 1.2 and 1.3. The files are in PEM; they are read again on SIGHUP, and within 30s when they change.',
+  'Certificates for TLS 1.2 and 1.3 listeners. The PEM files are reloaded on SIGHUP, and within 30s of a change.',
   {
-    cert: text({ default: '', ...FILE_OR_NONE, text: 'The certificate of the server, followed by those between it and the root.' }),
-    key: text({ default: '', ...FILE_OR_NONE, text: 'Its private key, not encrypted.' }),
-    ca: text({ default: '', ...FILE_OR_NONE, text: 'Issuers whose certificates clients may show.' }),
+    cert: text({ default: '', ...FILE_OR_NONE, text: 'Server certificate, followed by its intermediates.' }),
+    key: text({ default: '', ...FILE_OR_NONE, text: 'Unencrypted private key of the certificate.' }),
+    ca: text({ default: '', ...FILE_OR_NONE, text: 'CA certificates for verifying clients.' }),
     verifyClient: choice({
       default: 'none',
       values: VERIFY_CLIENT,
-      text: 'Whether clients are asked for a certificate. "optional" lets in those that have none, and nobody whose certificate is not valid.',
+      text: 'Client certificate verification. "optional" accepts clients without a certificate but rejects invalid ones.',
     }),
     identity: choice({
       default: 'none',
       values: IDENTITY,
       reload: true,
-      text: 'Which name of a valid client certificate is the user name of its client, who then needs no password: none, the common name, or the whole distinguished name ("CN=meter-7,O=Example").',
+      text: 'Field of a valid client certificate that becomes the user name, with no password needed: none, the common name, or the distinguished name ("CN=meter-7,O=Example").',
     }),
-    certificates: tables(
-      'A further certificate, for all listeners with TLS: shown to clients that name a host which it is for, unless the main one is for that host too.',
-      {
-        cert: text({ example: 'tls/other.crt', ...FILE, text: 'As tls.cert.' }),
-        key: text({ example: 'tls/other.key', ...FILE, text: 'As tls.key.' }),
-      },
-    ),
+    certificates: tables('Additional certificates for all TLS listeners, selected by SNI. The main certificate wins if it also matches.', {
+      cert: text({ example: 'tls/other.crt', ...FILE, text: 'Certificate, followed by its intermediates.' }),
+      key: text({ example: 'tls/other.key', ...FILE, text: 'Unencrypted private key of cert.' }),
+    }),
   },
 )
 
-export const LISTENERS = tables('A further listener, beside those of [mqtt].', {
+export const LISTENERS = tables('Additional MQTT listeners.', {
   name: text({
     example: 'gateway',
     pattern: /^[a-z0-9][a-z0-9_-]{0,62}$/,
     expected: 'up to 63 lower-case letters, digits, "-" or "_", the first a letter or digit',
-    text: 'Its name in log lines. Those of [mqtt] are named tcp, tls, ws and wss.',
+    text: 'Listener name for logs. The [mqtt] listeners are named tcp, tls, ws and wss.',
   }),
-  transport: choice({ example: 'wss', values: ['tcp', 'tls', 'ws', 'wss'], text: 'What MQTT is carried by.' }),
-  bind: optional(text({ example: '127.0.0.1', ...HOST, text: 'Its address; mqtt.bind when it is left out.' })),
-  port: integer({ example: 8443, min: 1, max: 65535, text: 'Its port.' }),
-  path: optional(text({ example: '/mqtt', ...PATH, text: 'For ws and wss, as mqtt.ws_path.' })),
+  transport: choice({ example: 'wss', values: ['tcp', 'tls', 'ws', 'wss'], text: 'Transport protocol.' }),
+  bind: optional(text({ example: '127.0.0.1', ...HOST, text: 'Bind address. Default: mqtt.bind.' })),
+  port: integer({ example: 8443, min: 1, max: 65535, text: 'Port to listen on.' }),
+  path: optional(text({ example: '/mqtt', ...PATH, text: 'ws, wss: overrides mqtt.ws_path.' })),
   origins: optional(
     texts({
       example: ['https://app.example'],
       ...ORIGIN,
-      text: 'For ws and wss, as mqtt.ws_origins, which holds when it is left out.',
+      text: 'ws, wss: overrides mqtt.ws_origins.',
     }),
   ),
-  proxyProtocol: optional(boolean({ example: true, text: 'As mqtt.proxy_protocol, which holds when it is left out.' })),
-  forwardedFor: optional(boolean({ example: false, text: 'For ws and wss, as mqtt.forwarded_for, which holds when it is left out.' })),
-  cert: optional(
-    text({ example: 'tls/gateway.crt', ...FILE, text: 'For tls and wss, with key: as tls.cert, which holds when it is left out.' }),
-  ),
-  key: optional(text({ example: 'tls/gateway.key', ...FILE, text: 'As tls.key.' })),
-  ca: optional(text({ example: 'tls/clients.crt', ...FILE, text: 'As tls.ca.' })),
-  verifyClient: optional(choice({ example: 'required', values: VERIFY_CLIENT, text: 'As tls.verify_client.' })),
+  proxyProtocol: optional(boolean({ example: true, text: 'Overrides mqtt.proxy_protocol.' })),
+  forwardedFor: optional(boolean({ example: false, text: 'ws, wss: overrides mqtt.forwarded_for.' })),
+  cert: optional(text({ example: 'tls/gateway.crt', ...FILE, text: 'tls, wss: overrides tls.cert; requires key.' })),
+  key: optional(text({ example: 'tls/gateway.key', ...FILE, text: 'Unencrypted private key of cert.' })),
+  ca: optional(text({ example: 'tls/clients.crt', ...FILE, text: 'Overrides tls.ca.' })),
+  verifyClient: optional(choice({ example: 'required', values: VERIFY_CLIENT, text: 'Overrides tls.verify_client.' })),
   connectionsMax: optional(
-    integer({ example: 1000, min: 1, max: 10_000_000, text: 'Its connections. Those of the node are mqtt.connections_max.' }),
+    integer({
+      example: 1000,
+      min: 1,
+      max: 10_000_000,
+      text: 'Maximum connections on this listener. mqtt.connections_max still limits the node.',
+    }),
   ),
-  identity: optional(choice({ example: 'cn', values: IDENTITY, text: 'As tls.identity.' })),
-  allowAnonymous: optional(
-    boolean({ example: false, text: 'Whether clients without a user name are let in; else as security.allow_anonymous.' }),
-  ),
-  authenticators: optional(
-    texts({ example: ['certificate'], ...AUTHENTICATOR, text: 'Ways in which its clients may say who they are. Left out, all.' }),
-  ),
+  identity: optional(choice({ example: 'cn', values: IDENTITY, text: 'Overrides tls.identity.' })),
+  allowAnonymous: optional(boolean({ example: false, text: 'Overrides security.allow_anonymous.' })),
+  authenticators: optional(texts({ example: ['certificate'], ...AUTHENTICATOR, text: 'Allowed authentication methods. Default: all.' })),
   sources: optional(
     texts({
       example: ['users'],
       pattern: /^[a-z0-9][a-z0-9_-]{0,62}$/,
       expected: 'the name of a source',
-      text: 'Who is asked about user names, passwords and tokens of its clients, in this order; else as authentication.sources.',
+      text: 'Overrides authentication.sources.',
     }),
   ),
   maxMessageRate: optional(
@@ -117,7 +113,7 @@ export const LISTENERS = tables('A further listener, beside those of [mqtt].', {
       example: 5000,
       min: 1,
       max: 10_000_000,
-      text: 'Messages a second that all its clients together may publish; left out, no limit.',
+      text: 'Maximum publishes per second across the listener. Default: unlimited.',
     }),
   ),
   maxByteRate: optional(
@@ -125,7 +121,7 @@ export const LISTENERS = tables('A further listener, beside those of [mqtt].', {
       example: '10MiB',
       min: '1',
       max: '100GiB',
-      text: 'Bytes a second that are read from all its clients together; left out, no limit.',
+      text: 'Maximum inbound bytes per second across the listener. Default: unlimited.',
     }),
   ),
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// [[mqtt.rewrite]] and [[mqtt.auto_subscribe]]: what is done to topics and for clients without their asking.
+// The keys of [[mqtt.rewrite]] and [[mqtt.auto_subscribe]].
 import { LinearRegex } from '../../text/linear-regex.ts'
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, integer, optional, tables, text } from '../key.ts'
@@ -7,46 +7,46 @@ import { boolean, choice, integer, optional, tables, text } from '../key.ts'
 const TEMPLATE = /^[^\0]{1,1024}$/
 
 export const REWRITE = tables(
-  'Other topics and filters in place of those that clients name, before anything else is done with them. The first table that fits decides.',
+  'Rules that rewrite topics and filters before any other processing. The first matching rule applies.',
   {
     action: choice({
       example: 'all',
       values: ['publish', 'subscribe', 'all'],
-      text: 'Where it applies: to the topic of a message and of a will, to the filter of a subscription and of its end, or to both.',
+      text: 'What to rewrite: the topics of publishes and will messages, the filters of SUBSCRIBE and UNSUBSCRIBE, or both.',
     }),
     filter: text({
       example: 'old/#',
       pattern: { test: isValidFilter },
       expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
-      text: 'Which topics. The filter of a subscription is compared as if it were a topic.',
+      text: 'Topics to rewrite. A subscription filter is matched as if it were a topic.',
     }),
     regex: text({
       example: '^old/([^/]+)/(.+)$',
       pattern: { test: (pattern) => pattern.length <= 1024 && LinearRegex.compile(pattern) !== undefined },
       expected: 'a regular expression of at most 1024 characters without flags, look-around and back-references',
-      text: 'Which of these; a table whose regex finds nothing does not fit. Topics and filters of more than 1024 characters are refused.',
+      text: 'The rule applies only if this expression also matches. Topics and filters over 1024 characters are rejected.',
     }),
     to: text({
       example: 'new/%c/$2/$1',
       pattern: TEMPLATE,
       expected: 'a topic or filter of 1 to 1024 characters',
-      text: 'The whole new topic. $1 to $9 are what the groups of the regex matched, %c is the client id, %u the user name. What is no valid topic is refused.',
+      text: 'Replacement topic. $1 to $9 are capture groups, %c is the client id and %u the user name. An invalid result is rejected.',
     }),
   },
   { reload: true },
 )
 
 export const AUTO_SUBSCRIBE = tables(
-  'Subscriptions that every client gets when it connects, as if it had asked for them; they are part of its session.',
+  'Subscriptions added to the session of every client on connect.',
   {
     filter: text({
       example: 'inbox/%c/#',
       pattern: { test: (filter) => TEMPLATE.test(filter) && isValidFilter(filter) },
       expected: 'a topic filter of at most 1024 characters: "+" and "#" alone in their level, "#" in the last',
-      text: 'Filter. %c is the client id, %u the user name; a client without what is named does not get the subscription.',
+      text: 'Topic filter. %c is the client id and %u the user name; the subscription is skipped if the client lacks that value.',
     }),
-    qos: integer({ example: 1, min: 0, max: 2, text: 'Highest QoS of the messages.' }),
-    noLocal: optional(boolean({ example: false, text: 'Leave out what the client publishes itself. Default: false.' })),
+    qos: integer({ example: 1, min: 0, max: 2, text: 'Maximum QoS of the subscription.' }),
+    noLocal: optional(boolean({ example: false, text: "No Local: do not deliver the client's own messages. Default: false." })),
     retainAsPublished: optional(boolean({ example: false, text: 'Keep the RETAIN flag of messages. Default: false.' })),
     retainHandling: optional(
       integer({

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys for those who operate a broker: what it says of itself, and what it does against clients and conditions that would hurt the others.
+// Operational keys: $SYS topics, events, rate limits, workers and overload protection.
 import { boolean, duration, integer, section, size } from '../key.ts'
 
 const event = (text: string) => boolean({ default: false, reload: true, text })
@@ -12,147 +12,148 @@ export const MQTT_OPERATION = {
     max: '1d',
     seconds: true,
     reload: true,
-    text: 'How often the values below $SYS/brokers/NODE and $SYS/broker are published, if anyone has subscribed; 0 turns them off.',
+    text: 'Publish interval of $SYS/brokers/NODE and $SYS/broker while they have subscribers; 0 turns them off.',
   }),
   maxMessageRate: integer({
     default: 0,
     min: 0,
     max: 10_000_000,
     reload: true,
-    text: 'Messages a second that one client may publish; its socket is read no faster. 0 turns it off.',
+    text: 'Maximum publishes per second per client, enforced by backpressure; 0 for no limit.',
   }),
   maxByteRate: size({
     default: '0',
     min: '0',
     max: '100GiB',
     reload: true,
-    text: 'Bytes a second that are read from one client; 0 turns it off.',
+    text: 'Maximum inbound bytes per second per client; 0 for no limit.',
   }),
   maxConnectRate: integer({
     default: 1000,
     min: 0,
     max: 1_000_000,
     reload: true,
-    text: 'Connections a second that are served; those beyond it wait, for up to 5s. 0 turns it off.',
+    text: 'Maximum new connections per second. Excess connections wait up to 5s. 0 for no limit.',
   }),
   connectionsPerIpMax: integer({
     default: 0,
     min: 0,
     max: 10_000_000,
     reload: true,
-    text: 'Connections from one address; 0 turns it off.',
+    text: 'Maximum connections per IP address; 0 for no limit.',
   }),
   subscribeFiltersMax: integer({
     default: 100_000,
     min: 1,
     max: 100_000,
     reload: true,
-    text: 'Filters of one SUBSCRIBE packet; those after them are refused. With more than 100000 the connection ends.',
+    text: 'Maximum filters per SUBSCRIBE packet; the excess is rejected. More than 100000 closes the connection.',
   }),
   subscriptionsTotalMax: integer({
     default: 1_000_000,
     min: 1,
     max: 100_000_000,
     reload: true,
-    text: 'Subscriptions of all connected sessions of this node, without shared ones.',
+    text: 'Maximum non-shared subscriptions across the connected sessions of this node.',
   }),
   writeStallTimeout: duration({
     default: '60s',
     min: '1s',
     max: '1d',
     reload: true,
-    text: 'A client for which more than 1 MiB waits is disconnected when it takes nothing for so long; its session keeps what is stored for it.',
+    text: 'A client with more than 1 MiB of queued output is disconnected after reading nothing for this long. Its session keeps its stored messages.',
   }),
   slowSubscriptions: section(
     'The slowest subscribers, by the time from publication to acknowledgement: $SYS/brokers/NODE/subscriptions/slow.',
     {
-      threshold: duration({ default: '500ms', min: '1ms', max: '1d', reload: true, text: 'Shorter times are not slow.' }),
+      threshold: duration({ default: '500ms', min: '1ms', max: '1d', reload: true, text: 'Latency at which a subscriber counts as slow.' }),
       countMax: integer({
         default: 10,
         min: 0,
         max: 1000,
         reload: true,
-        text: 'Pairs of client and topic that are remembered; 0 turns it off.',
+        text: 'Maximum client and topic pairs tracked; 0 turns it off.',
       }),
-      expiry: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'How long a client that was slow is remembered.' }),
+      expiry: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'How long an entry stays in the list.' }),
     },
   ),
-  events: section('What happens to clients, published as JSON to $SYS/events/KIND.', {
+  events: section('Events, published as JSON to $SYS/events/KIND.', {
     clientConnected: event('A client was accepted: $SYS/events/client_connected.'),
     clientDisconnected: event('A connection ended, and why: $SYS/events/client_disconnected.'),
     sessionSubscribed: event('A filter was subscribed to: $SYS/events/session_subscribed.'),
     sessionUnsubscribed: event('A filter was unsubscribed from: $SYS/events/session_unsubscribed.'),
-    messageDropped: event('A subscriber did not get messages, and why: $SYS/events/message_dropped.'),
-    sessionExpired: event('A session ended because its client stayed away: $SYS/events/session_expired.'),
-    sessionTakenOver: event('A client connected again before its connection had ended: $SYS/events/session_taken_over.'),
+    messageDropped: event('Messages for a subscriber were dropped: $SYS/events/message_dropped.'),
+    sessionExpired: event('An offline session expired: $SYS/events/session_expired.'),
+    sessionTakenOver: event('A new connection took over a connected session: $SYS/events/session_taken_over.'),
     alarmRaised: event('An alarm of the node was raised: $SYS/events/alarm_raised.'),
-    alarmCleared: event('An alarm is over: $SYS/events/alarm_cleared.'),
+    alarmCleared: event('An alarm was cleared: $SYS/events/alarm_cleared.'),
     rateMax: integer({
       default: 100,
       min: 1,
       max: 100_000,
       reload: true,
-      text: 'Events of one kind that are published in a second. The next one says how many were left out.',
+      text: 'Maximum events per second of each kind. The next event reports how many were suppressed.',
     }),
   }),
 }
 
-/** More would cost more memory than any machine of today gives back in speed. */
+/** More workers would cost memory without adding throughput. */
 const WORKERS_MAX = 64
 
-/** Section [broker]. */
 export const BROKER = section('How a node serves its clients.', {
   workers: integer({
     default: 1,
     min: 1,
     max: WORKERS_MAX,
-    text: 'Processes that serve the clients of this node. With 1 the node does it itself; with more it starts so many besides, which use grpc_port + 1, + 2 and so on of node_ip. For machines with more cores than that.',
+    text: 'Number of processes that serve clients. With 1, the node process serves them. With more, it starts that many workers, which use grpc_port + 1, + 2 and so on at node_ip. The machine should have more cores than workers.',
   }),
 })
 
-/** Section [limits]. */
-export const LIMITS = section('Conditions of the node under which publishers are not read; consumers go on. It recovers by itself.', {
-  diskFreeMin: size({
-    default: 'auto',
-    min: '0',
-    max: '1024TiB',
-    auto: true,
-    reload: true,
-    text: 'Free bytes on the disk of data_path below which publishers wait. "auto": 1/8 of the disk or what RocksDB needs for a compaction, at most 256MiB. Before it comes to that, room is made: messages go first that every session, shared group and reader has read, then the oldest. 0 turns both off.',
-  }),
-  memoryHigh: size({
-    default: 'auto',
-    min: '0',
-    max: '1024TiB',
-    auto: true,
-    reload: true,
-    text: 'Bytes of memory that the process may have before publishers wait; 0 turns it off. "auto": 80% of the machine or container, but no more than the heap may grow to.',
-  }),
-})
+export const LIMITS = section(
+  'Resource thresholds that apply backpressure to publishers. Consumers continue, and the node recovers automatically.',
+  {
+    diskFreeMin: size({
+      default: 'auto',
+      min: '0',
+      max: '1024TiB',
+      auto: true,
+      reload: true,
+      text: 'Free space under data_path below which publishers are paused. Before that, the node deletes fully consumed messages, then the oldest; 0 turns both off. "auto": 1/8 of the disk or what a RocksDB compaction needs, at most 256MiB.',
+    }),
+    memoryHigh: size({
+      default: 'auto',
+      min: '0',
+      max: '1024TiB',
+      auto: true,
+      reload: true,
+      text: 'Memory use above which publishers are paused; 0 turns it off. "auto": 80% of the machine or container, capped at the heap limit.',
+    }),
+  },
+)
 
 /** Section [security.flapping]. */
-export const FLAPPING = section('Clients that connect again and again are kept out for a time.', {
-  enable: boolean({ default: false, reload: true, text: 'Whether connections are counted.' }),
+export const FLAPPING = section('Temporarily bans clients that reconnect too often.', {
+  enable: boolean({ default: false, reload: true, text: 'Enable flapping detection.' }),
   maxConnects: integer({
     default: 15,
     min: 1,
     max: 1_000_000,
     reload: true,
-    text: 'Connections of one client id in a window that are not yet too many.',
+    text: 'Maximum connects per client id within the window.',
   }),
   maxConnectsPerIp: integer({
     default: 0,
     min: 0,
     max: 10_000_000,
     reload: true,
-    text: 'The same for one address, which many clients may share; 0 turns it off.',
+    text: 'Maximum connects per IP address, which many clients may share, within the window; 0 for no limit.',
   }),
-  window: duration({ default: '1m', min: '1s', max: '1d', reload: true, text: 'The window.' }),
+  window: duration({ default: '1m', min: '1s', max: '1d', reload: true, text: 'Period over which connects are counted.' }),
   banTime: duration({
     default: '5m',
     min: '1s',
     max: '30d',
     reload: true,
-    text: 'How long a client id or address is kept out: 0x8A, or 5 in 3.x.',
+    text: 'Ban duration. Banned clients get reason code 0x8A, or return code 5 in MQTT 3.',
   }),
 })

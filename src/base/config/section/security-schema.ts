@@ -15,7 +15,7 @@ const NETWORK = {
 } as const
 
 const NAME = {
-  // Compared in one form, however its characters are composed here and by the client.
+  // Names are compared after SASLprep normalization.
   pattern: { test: (name: string): boolean => name.length <= 1024 && (saslprep(name) ?? '') !== '' },
   expected: '1 to 1024 characters without control characters',
 } as const
@@ -23,9 +23,9 @@ const NAME = {
 const EXAMPLE_HASH = 'scrypt$32768$8$1$AAAAAAAAAAAAAAAAAAAAAA==$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA='
 
 const USERS = tables(
-  'A user. Its password is given as a hash (robustmq --hash-password writes one) or, with a warning, in plain text.',
+  'Built-in users. Set either password_hash (from robustmq --hash-password) or a plain-text password, which logs a warning.',
   {
-    userName: text({ example: 'meter-7', ...NAME, text: 'Name.' }),
+    userName: text({ example: 'meter-7', ...NAME, text: 'User name.' }),
     passwordHash: optional(
       secret({
         example: EXAMPLE_HASH,
@@ -39,25 +39,29 @@ const USERS = tables(
         example: 'secret',
         pattern: /^.{1,1024}$/su,
         expected: '1 to 1024 characters',
-        text: 'The password itself. For trying things out: whoever reads the file has it.',
+        text: 'Plain-text password. For testing only: anyone who can read the file has it.',
       }),
     ),
-    superuser: optional(boolean({ example: false, text: 'Whether no rule of [[security.acl]] concerns it.' })),
+    superuser: optional(boolean({ example: false, text: 'A superuser bypasses all ACL rules.' })),
   },
   { reload: true },
 )
 
 const ACL = tables(
-  'A rule. The first in the file that matches decides. Keys left out match everything; the others must all match.',
+  'ACL rules. The first matching rule decides. All keys of a rule must match; omitted keys match everything.',
   {
-    permission: choice({ example: 'allow', values: ['allow', 'deny'], text: 'What the rule says.' }),
-    action: choice({ example: 'publish', values: ['publish', 'subscribe', 'all'], text: 'What it is about. Wills are published.' }),
+    permission: choice({ example: 'allow', values: ['allow', 'deny'], text: 'Result when the rule matches.' }),
+    action: choice({
+      example: 'publish',
+      values: ['publish', 'subscribe', 'all'],
+      text: 'Operation that the rule covers. A will message counts as a publish.',
+    }),
     topics: optional(
       texts({
         example: ['meters/%u/#'],
         pattern: { test: isValidFilter },
         expected: 'a topic filter',
-        text: 'Topic filters. %u is the user name, %c the client id. A rule that allows needs one that covers all of a subscription, one that denies a topic in common.',
+        text: 'Topic filters; %u is the user name and %c the client id. An allow rule must cover the whole subscription filter; a deny rule rejects any subscription that overlaps it.',
       }),
     ),
     users: optional(texts({ example: ['meter-7'], ...NAME, text: 'User names.' })),
@@ -66,21 +70,21 @@ const ACL = tables(
       texts({
         example: ['192.0.2.0/24', '2001:db8::/32'],
         ...NETWORK,
-        text: 'Addresses that clients come from.',
+        text: 'Client addresses or networks.',
       }),
     ),
     qos: optional(integers({ example: [0, 1], min: 0, max: 2, text: 'QoS of the message, or QoS that the subscription asks for.' })),
-    retain: optional(boolean({ example: true, text: 'Whether the message is to be retained. Not asked about subscriptions.' })),
+    retain: optional(boolean({ example: true, text: 'RETAIN flag of the message. Ignored for subscriptions.' })),
   },
   { reload: true },
 )
 
-export const SECURITY = section('Who may connect, and what they may do.', {
+export const SECURITY = section('Client authentication and authorization.', {
   allowAnonymous: {
     ...boolean({
       default: true,
       reload: true,
-      text: 'Accept clients without a user name. Must be set before other machines can reach a listener without users.',
+      text: 'Accept anonymous clients. Must be set explicitly to expose a listener to other machines without users.',
     }),
     defaultText: 'false once this configuration has users or authentication sources, otherwise true',
   },
@@ -88,18 +92,18 @@ export const SECURITY = section('Who may connect, and what they may do.', {
     default: 'allow',
     values: ['allow', 'deny'],
     reload: true,
-    text: 'What holds where no rule of [[security.acl]] matches.',
+    text: 'Result when no ACL rule matches.',
   }),
   deniedPublish: choice({
     default: 'ignore',
     values: ['ignore', 'disconnect'],
     reload: true,
-    text: 'What a 3.x client gets that publishes where it may not, since it cannot be told: an acknowledgement and nothing else, or the end of its connection.',
+    text: 'Response to an unauthorized publish in MQTT 3, which has no error code for it: acknowledge and drop the message, or disconnect.',
   }),
   bindSessions: boolean({
     default: true,
     reload: true,
-    text: 'Whether a session belongs to the user who began it: as long as it lasts, and the user exists, no other user and no client without a name can connect with its client id. Superusers can. Has no effect without users.',
+    text: 'Bind each session to the user who created it. While the session and user exist, only that user and superusers can connect with its client id. No effect without users.',
   }),
   trustedProxies: texts({
     default: ['127.0.0.0/8', '::1'],
@@ -111,21 +115,21 @@ export const SECURITY = section('Who may connect, and what they may do.', {
     min: 0,
     max: 1000,
     reload: true,
-    text: 'Wrong passwords in a row for one user name from one address before further attempts must wait: 1s, then twice as long after each; 0 turns it off.',
+    text: 'Consecutive failed logins per user name and address before backoff starts at 1s and doubles with each failure; 0 turns it off.',
   }),
-  loginBackoffMax: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'The longest wait after wrong passwords.' }),
+  loginBackoffMax: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'Maximum backoff after failed logins.' }),
   scramIterations: integer({
     default: ITERATIONS_DEFAULT,
     min: ITERATIONS_MIN,
     max: 1_000_000,
     reload: true,
-    text: 'Iterations of SCRAM for users with plain passwords, and those that an unknown user is told.',
+    text: 'SCRAM iteration count for users with plain-text passwords, also reported for unknown users.',
   }),
   passwordQueueMax: integer({
     default: 256,
     min: 1,
     max: 100_000,
-    text: 'Passwords that may wait to be checked; clients beyond it are told that the server is busy.',
+    text: 'Maximum queued password checks. Further clients are refused with "server busy".',
   }),
   flapping: FLAPPING,
   users: USERS,

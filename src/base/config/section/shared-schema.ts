@@ -6,15 +6,13 @@ export const SHARED = {
   sharedAvailable: boolean({
     default: true,
     reload: true,
-    text: 'Whether $share/GROUP/FILTER may be subscribed to: each message goes to one member of the group. v5 clients are told.',
+    text: 'Enable shared subscriptions ($share/GROUP/FILTER). Advertised to MQTT 5 clients.',
   }),
   sharedPolicy: choice({
     default: 'round_robin',
     values: ['round_robin', 'random', 'sticky', 'hash_client_id', 'hash_topic', 'local_first'],
     reload: true,
-    text:
-      'Which member of a shared group gets a message: each in turn; any; the same as long as it is there; one by the session of the publisher, or by ' +
-      'the topic; or those on this node first, each in turn. A member without room is passed over. For groups that begin after a change.',
+    text: 'Dispatch policy of shared subscriptions. "sticky" keeps one member while it is connected, the hash policies use the publisher or the topic, and "local_first" prefers members on this node. Members without capacity are skipped. A change affects only groups started afterwards.',
   }),
   sharedRedeliveryAfter: duration({
     default: '10s',
@@ -22,16 +20,18 @@ export const SHARED = {
     max: '20d',
     never: true,
     reload: true,
-    text:
-      'How long QoS 1 messages of a shared group that were sent to a client wait for it once it is away, before others get them; "never" is until its ' +
-      'session ends. QoS 2 messages are never given to another.',
+    text: 'Delay before the unacknowledged QoS 1 messages of an offline member are redelivered to other members; "never" waits until its session ends. QoS 2 messages are never reassigned.',
   }),
   sharedPersistent: boolean({
     default: false,
     reload: true,
-    text:
-      'Keep the place of every shared group over restarts and times without members, as if it had a member with a session that lasts. A group without ' +
-      'members is forgotten after engine.retention.max_age, when the room is needed.',
+    text: 'Keep the position of every shared subscription across restarts and while it has no members, as if it had a persistent member. An empty group may be evicted after engine.retention.max_age when capacity is needed.',
   }),
-  sharedGroupsMax: integer({ default: 10_000, min: 1, max: 1_000_000, reload: true, text: 'Shared groups of this node.' }),
+  sharedGroupsMax: integer({
+    default: 10_000,
+    min: 1,
+    max: 1_000_000,
+    reload: true,
+    text: 'Maximum shared subscription groups on this node.',
+  }),
 } as const

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Durations as people write them: numbers and units, '10s', '1h 30m', '7 days'.
+// Parses and formats durations such as '10s', '1h 30m' and '7 days'.
 
 const UNITS_MS = [
   ['d', 86_400_000],
@@ -21,7 +21,7 @@ const NAMES: readonly (readonly [names: string, unitMs: number])[] = [
   ['ms msec msecs millisecond milliseconds', 1],
 ]
 
-/** Milliseconds; undefined when the text is no duration. A number needs its unit, and 'M' alone may mean months. */
+/** Returns milliseconds, or undefined if invalid. A unit is required; 'M' is rejected because it might mean months. */
 export function parseDuration(text: string): number | undefined {
   const parts = [...text.trim().matchAll(/(\d{1,15})(?:\.(\d{1,6}))? *([A-Za-z]+)(?:, *| +|$|(?=\d))/gy)]
   if (parts.length === 0 || parts.reduce((length, [part]) => length + part.length, 0) !== text.trim().length) return undefined
@@ -29,7 +29,7 @@ export function parseDuration(text: string): number | undefined {
   let aboveMs = Number.POSITIVE_INFINITY
   for (const [, whole = '', fraction = '', name = ''] of parts) {
     const unitMs = name === 'M' ? undefined : NAMES.find(([names]) => names.split(' ').includes(name.toLowerCase()))?.[1]
-    // '10m 5h' is no duration but a mistake.
+    // Units must descend: '10m 5h' is probably a typo.
     if (unitMs === undefined || unitMs >= aboveMs) return undefined
     durationMs += (Number(whole + fraction) * unitMs) / 10 ** fraction.length
     aboveMs = unitMs
@@ -37,7 +37,7 @@ export function parseDuration(text: string): number | undefined {
   return Number.isSafeInteger(durationMs) ? durationMs : undefined
 }
 
-/** The shortest way to write it: in the largest unit of which it is a whole multiple. */
+/** Uses the largest unit that divides the value exactly. */
 export function formatDuration(durationMs: number): string {
   const [name, unitMs] = UNITS_MS.find(([, size]) => durationMs >= size && durationMs % size === 0) ?? (['ms', 1] as const)
   return `${durationMs / unitMs}${name}`

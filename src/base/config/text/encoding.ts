@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// The bytes of a configuration file as text. UTF-8 is what a file should have; UTF-16 is read where the file marks it, as PowerShell and Notepad do.
+// Decodes a configuration file: UTF-8, or UTF-16 with a byte-order mark as PowerShell and Notepad write it.
 
 export type TextReading =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'refused'; readonly line: number | undefined; readonly problem: string }
 
-/** The text with LF or CRLF at the ends of its lines, and without a byte-order mark. Refused is whatever would have to be guessed. */
+/** Returns text with LF or CRLF line endings and no byte-order mark. Refuses any encoding that would have to be guessed. */
 export function decodeText(bytes: Uint8Array): TextReading {
   const encoding = markedEncoding(bytes)
   if (encoding === 'utf-32') return refused(undefined, `this is UTF-32: ${SAVE_AS_UTF8}`)
   if (encoding === undefined && isUnmarkedUtf16(bytes))
-    return refused(undefined, `this is UTF-16 without the mark that says so: ${SAVE_AS_UTF8}`)
+    return refused(undefined, `this is UTF-16 without a byte-order mark: ${SAVE_AS_UTF8}`)
   const text = decoded(bytes, encoding ?? 'utf-8')
-  if (text === undefined) return encoding === undefined ? notUtf8(bytes) : refused(undefined, `this is damaged ${encoding.toUpperCase()}`)
+  if (text === undefined) return encoding === undefined ? notUtf8(bytes) : refused(undefined, `this is corrupt ${encoding.toUpperCase()}`)
   const nul = text.indexOf('\0')
   if (nul !== -1) return refused(lineAt(text, nul), BROKEN_COPY)
   // Without a single LF, each CR can only be the end of a line, as on old Macs.
   return { kind: 'text', text: text.includes('\n') ? text : text.replaceAll('\r', '\n') }
 }
 
-const BROKEN_COPY = 'NUL characters, as an interrupted copy or a full disk leaves them: what stood here may be lost, so restore the file'
+const BROKEN_COPY = 'NUL characters, typical of an interrupted copy or a full disk: content may be lost, so restore the file'
 const SAVE_AS_UTF8 = 'save the file as UTF-8 ("Save as" of an editor has a field for the encoding)'
 
 const refused = (line: number | undefined, problem: string): TextReading => ({ kind: 'refused', line, problem })
@@ -63,7 +63,7 @@ function notUtf8(bytes: Uint8Array): TextReading {
 
 const LF = 0x0a
 
-/** Western texts have single letters beyond ASCII among others, Chinese ones pairs of bytes, and Cyrillic or Greek ones whole words. */
+/** Heuristic: non-ASCII bytes occur singly in Western text, in pairs in Chinese, and as whole words in Cyrillic or Greek. */
 function likelyEncoding(bytes: Uint8Array): readonly [name: string, label: string] {
   const runs: number[] = []
   let run = 0

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What keys are called in the configurations of other brokers and servers, where the spelling alone does not lead to the key of RobustMQ.
+// Maps key names of other brokers and servers to ours, for "did you mean" suggestions.
 
-/** The key or list that stands for `name` here; the name may be that of a key in any section. */
+/** `name` is a key name without its section. */
 export const habitOf = (name: string): string | undefined =>
   HABITS.find(([, names]) => names.split(' ').includes(name.toLowerCase().replaceAll('-', '_')))?.[0]
 

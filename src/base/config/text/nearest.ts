@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// What somebody who mistyped a name, or knows it from another broker, most likely meant.
+// "Did you mean" suggestions for unknown names.
 import { habitOf } from './habits.ts'
 
-/** Mistakes in one input that are worth a suggestion: each compares a name with all known ones. */
+/** Maximum suggestions per input, since each one scans all known names. */
 export const SUGGESTIONS_MAX = 20
 
-/** Above it a path is not worth comparing: whoever wrote it did not mistype. */
+/** A longer path is not a typo. */
 const LENGTH_MAX = 100
 
 /**
- * The known path nearest to `path`: by spelling, by the same words in another order, one that ends in the same name in another section, or what
- * other brokers call so. Undefined when none is near.
+ * The closest known path by edit distance, reordered words, the same name in another section, or another broker's name for it.
+ * Undefined if none is close.
  */
 export function nearest(path: string, known: readonly string[]): string | undefined {
   if (path.length > LENGTH_MAX) return undefined
   const written = path.toLowerCase().replaceAll('-', '_')
   let best: string | undefined
   let bestDistance = Number.POSITIVE_INFINITY
-  // Kafka's keys have names that those of MQTT have too, here or at other brokers. Who means one of them says so.
+  // Some Kafka keys share names with MQTT keys. Suggest them only if the input mentions Kafka.
   const candidates = mistakes(written.slice(0, KAFKA.length), KAFKA) <= 2 ? known : known.filter((other) => !isShadow(other))
   for (const candidate of candidates) {
     const distance = mistakes(written, candidate)
@@ -26,7 +26,7 @@ export function nearest(path: string, known: readonly string[]): string | undefi
       bestDistance = distance
     }
   }
-  // A name that is right but for its section, or one letter, was not learned elsewhere.
+  // A near-exact match takes precedence over another broker's name.
   const habit = bestDistance <= 1 ? undefined : habitOf(lastName(written))
   return habit !== undefined && known.includes(habit) ? habit : best
 }
@@ -35,18 +35,18 @@ const KAFKA = 'kafka.'
 
 const isShadow = (path: string): boolean => /^kafka\.(port|tls_port|bind|connections_max|topic)$/.test(path)
 
-/** Mistakes between the two; Infinity when they are so many that the one was not meant to be the other. */
+/** Infinity if the paths are too different for a typo. */
 function mistakes(path: string, candidate: string): number {
   const whole = distanceIfNear(path, candidate)
   if (whole <= Math.max(2, path.length / 4)) return whole
   const [name, candidateName] = [lastName(path), lastName(candidate)]
   const inName = Math.min(distanceIfNear(name, candidateName), inOrder(name) === inOrder(candidateName) ? 1 : Number.POSITIVE_INFINITY)
   const elsewhere = path.slice(0, -name.length) === candidate.slice(0, -candidateName.length) ? 0 : 1
-  // Being in the wrong section counts as one mistake.
+  // A wrong section counts as one edit.
   return inName <= name.length / 4 ? inName + elsewhere : Number.POSITIVE_INFINITY
 }
 
-/** Spares the comparison when the lengths alone differ by more than `mistakes` accepts. */
+/** Skips the comparison when the lengths alone differ by more than `typoDistance` accepts. */
 const distanceIfNear = (written: string, candidate: string): number =>
   Math.abs(written.length - candidate.length) > Math.max(2, written.length / 4)
     ? Number.POSITIVE_INFINITY
@@ -57,7 +57,7 @@ const lastName = (path: string): string => path.slice(path.lastIndexOf('.') + 1)
 /** 'max_connections' and 'connections_max' are the same words. */
 const inOrder = (name: string): string => name.split('_').sort().join('_')
 
-/** Insertions, deletions, replacements and swaps of neighbours that turn one word into the other. */
+/** Edit distance, counting an adjacent transposition as one edit. */
 export function editDistance(one: string, other: string): number {
   let beforePrevious: number[] = []
   let previous = Array.from({ length: other.length + 1 }, (_, count) => count)

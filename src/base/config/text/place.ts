@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Paths and addresses as configurations hold them, and what people write in their place.
+// Validates paths and host addresses, with advice for common errors.
 import { hostOf, isNodeAddress, isWildcard } from '../../address.ts'
 import { parseIpAddress } from '../../ip-network.ts'
 
 const HOME = /^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/
 
-/** A path below the home directory, written out. Without a known one the path stays, and is refused. */
+/** Expands a leading ~ or $HOME. If the home directory is unknown, the path is unchanged and fails validation. */
 export const withHome = (value: unknown, home: string | undefined): unknown =>
   typeof value === 'string' && home !== undefined && home !== '' ? value.replace(HOME, () => home.replace(/\/$/, '')) : value
 
@@ -14,8 +14,7 @@ const isPath = (text: string): boolean => /^(?![~$])\P{Cc}*$/u.test(text) && !te
 function explainPath(text: string): string | undefined {
   if (/\p{Cc}/u.test(text))
     return 'a path without tabs and line ends: in double quotes a backslash begins an escape, so write / or use single quotes'
-  if (!isPath(text))
-    return 'a path without variables: only ~/ and $HOME/ at its beginning stand for something, the home directory, if HOME is set'
+  if (!isPath(text)) return 'a path without variables: only a leading ~/ or $HOME/ is expanded, if HOME is set'
   return undefined
 }
 
@@ -30,15 +29,15 @@ export const DIRECTORY = {
 export const FILE = { ...PATH, pattern: DIRECTORY.pattern, expected: `a file, ${WHERE}` } as const
 export const FILE_OR_NONE = { ...PATH, pattern: { test: isPath }, expected: `a file, ${WHERE}; "" for none` } as const
 
-/** What is made of digits and points, or has a colon, is an address or a mistake. */
+/** A string of digits and dots, or one with a colon, must be a valid IP address. */
 const isHost = (text: string): boolean =>
   /^[\w.:-]{1,253}$/.test(text) && (/[^\d.]/.test(text) && !text.includes(':') ? true : parseIpAddress(text) !== undefined)
 
 function explainHost(text: string): string | undefined {
-  if (/^(\*|)$/.test(text)) return 'an IP address or a host name; "0.0.0.0" is for all of this machine'
+  if (/^(\*|)$/.test(text)) return 'an IP address or a host name; "0.0.0.0" binds all interfaces'
   const inner = /^\[(.*)\]$/.exec(text)?.[1]
   if (inner !== undefined) return `no brackets: "${inner}"`
-  return /^[^:]+:\d+$/.test(text) ? 'an address alone: its port has a key of its own' : undefined
+  return /^[^:]+:\d+$/.test(text) ? 'an address without a port: the port is a separate key' : undefined
 }
 
 export const HOST = { pattern: { test: isHost }, expected: 'an IP address or a host name', explain: explainHost } as const
@@ -48,7 +47,7 @@ export interface AdvertisedAddress {
   readonly port: number | undefined
 }
 
-/** Reads 'host', 'host:port', '::1' or '[::1]:port'. Undefined for anything at which no client can reach a server. */
+/** Parses 'host', 'host:port', '::1' or '[::1]:port'. Undefined for invalid and wildcard addresses. */
 export function readAdvertised(text: string): AdvertisedAddress | undefined {
   const [host, port] = isNodeAddress(text) ? [hostOf(text), Number(text.slice(text.lastIndexOf(':') + 1))] : [text, undefined]
   return isHost(host) && !isWildcard(host) ? { host, port } : undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The configuration as TOML: the reference file with all defaults, and the settings that are in effect.
+// Renders the effective configuration, as TOML or as a list of settings.
 import { type OtherKeys, type Section, shownValue, type Tables } from '../key.ts'
 import type { Settings } from '../load.ts'
 import { formatSource, type Source } from '../problem.ts'
@@ -11,16 +11,16 @@ import { cellKey, type Setting, sourceInTable } from '../setting.ts'
 /** The effective configuration as TOML, with the source of each value in a comment. */
 export const renderEffective = (settings: Settings): string => renderSection(SCHEMA, '', settings).trimStart()
 
-/** A key that is in effect, for those who look at one at a time. */
+/** One effective setting, as the admin API reports it. */
 export interface EffectiveSetting {
   /** 'mqtt.max_packet_size', 'topic[0].filter'. */
   readonly path: string
   /** As TOML; secrets are hidden. */
   readonly value: string
-  /** Where it comes from, in words. */
+  /** Human-readable source. */
   readonly source: string
   readonly origin: 'default' | 'file' | 'runtime' | 'environment' | 'argument' | 'cluster'
-  /** Whether it can be set for all nodes while they run. */
+  /** Whether the key accepts a runtime override. */
   readonly isChangeable: boolean
 }
 
@@ -32,10 +32,10 @@ const effective = (path: string, value: string, source: Source): EffectiveSettin
   isChangeable: isRuntimeKey(path),
 })
 
-/** Of one list: who has a hundred thousand rules does not read them here, and the node has others to serve. */
+/** Bounds the work per list, which may hold 100,000 rules. */
 const TABLES_SHOWN_MAX = 1000
 
-/** Of a list that is longer than a thousand tables, the rest is one entry with a comment in place of the value. */
+/** Tables beyond `TABLES_SHOWN_MAX` are summarized in one entry. */
 export function listEffective(settings: Settings): readonly EffectiveSetting[] {
   const keys = keysOf(SCHEMA).flatMap(({ path, key }): readonly EffectiveSetting[] => {
     const setting = settings.get(path)
@@ -76,7 +76,6 @@ function cellsOf(list: Setting, { columns }: Tables): readonly (readonly Cell[])
   )
 }
 
-/** Each key by itself. */
 const othersOf = (keys: OtherKeys) => Object.entries(keys).map(([key, value]) => [key, { format: shownValue }, value] as const)
 
 /** Keys precede sections and lists, because in TOML everything after a header belongs to that header. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sizes as people write them: a number and a unit, '64MiB'.
+// Parses and formats sizes such as '64MiB'.
 
 const UNITS_BYTES = [
   ['TiB', 1024 ** 4],
@@ -9,10 +9,7 @@ const UNITS_BYTES = [
   ['B', 1],
 ] as const
 
-/**
- * Bytes; undefined when the text is no size. All units count in 1024s: '10GB' and '10g' are '10GiB', as for PostgreSQL, Redis and Docker. One rule
- * is easier to keep in mind than two that differ by a few percent.
- */
+/** Returns bytes, or undefined if invalid. All units are powers of 1024: '10GB' and '10g' equal '10GiB'. */
 export function parseSize(text: string): number | undefined {
   const match = /^(\d{1,15})(?:\.(\d{1,6}))? *(?:([kmgt])(?:i?b)?|b|bytes?)?$/i.exec(text.trim())
   if (match === null) return undefined
@@ -22,7 +19,7 @@ export function parseSize(text: string): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
-/** The shortest way to write it: in the largest unit of which it is a whole multiple. */
+/** Uses the largest unit that divides the value exactly. */
 export function formatSize(bytes: number): string {
   const [name, unitBytes] = UNITS_BYTES.find(([, size]) => bytes >= size && bytes % size === 0) ?? (['B', 1] as const)
   return `${bytes / unitBytes}${name}`

@@ -1,27 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// Characters that look like others, or like nothing, and come with what is copied from web pages and documents.
+// Detects invisible and lookalike characters pasted from web pages and documents.
 
 export interface StrayCharacter {
-  /** From 1. */
+  /** One-based. */
   readonly line: number
   /** Which character, and what to write instead. */
   readonly problem: string
 }
 
-/** A comment, a string, a stretch of plain ASCII, or one character. A string that is not closed on its line is none. */
+/** Matches a comment, a terminated string, a run of plain ASCII, or one character. */
 const TOKEN = /#[^\n]*|"""(?:[^\\]|\\.)*?"""|'''.*?'''|"(?:[^"\\\n]|\\[^\n])*"|'[^'\n]*'|[\t\n\r\x20\x21\x24-\x26\x28-\x7e]+|./gsu
 
-/** They show nothing, or what a space shows. Joiners are not among them: some scripts and emoji need them. */
+/** Excludes joiners, which some scripts and emoji need. */
 const INVISIBLE = /[\u00a0\u00ad\u2007\u200b\u200e\u200f\u202a-\u202f\u2060\u2066-\u2069\ufeff]/u
 
-/**
- * In a string, a character that nobody sees: a topic or name with it is another one than the reader believes. Who means it writes it as an escape.
- * Undefined when there is none.
- */
+/** Finds an invisible character, which would silently change a topic or name. Intentional ones must be written as escapes. */
 export const findInvisible = (text: string): StrayCharacter | undefined =>
   INVISIBLE.test(text) ? find(text, (token) => (isString(token) ? INVISIBLE.exec(token)?.[0] : strayOutside(token))) : undefined
 
-/** Outside of strings and comments, where TOML has only ASCII. */
+/** Finds a non-ASCII character outside strings and comments. */
 export const findStray = (text: string): StrayCharacter | undefined => find(text, strayOutside)
 
 const isString = (token: string): boolean => token.length > 1 && (token.startsWith('"') || token.startsWith("'"))
@@ -49,7 +46,7 @@ function describe(character: string, isInString: boolean): string {
   }
   const [, name, instead] = LOOKALIKES.find(([pattern]) => pattern.test(character)) ?? [undefined, undefined, undefined]
   if (name === undefined)
-    return `"${character}" (U+${code}) outside of quotes: texts stand in quotes, and names of keys have only a-z, 0-9 and _`
+    return `"${character}" (U+${code}) outside of quotes: strings must be quoted, and key names use only a-z, 0-9 and _`
   return `${name} ${character} (U+${code}), as copied from a web page or document: write ${instead}`
 }
 
@@ -58,5 +55,5 @@ const LOOKALIKES: readonly (readonly [pattern: RegExp, name: string, instead: st
   [/[\u2018-\u201b\u2032\u00b4\uff07]/u, 'the typographic quote', 'the straight one, \' or "'],
   [/[\u2010-\u2015\u2212]/u, 'the typographic dash', '-'],
   [/[\u2000-\u200a\u205f\u3000]/u, 'the wide space', 'an ordinary one'],
-  [/[\uff01-\uff5e\u3001\u3002]/u, 'the full-width character', 'the one of ASCII'],
+  [/[\uff01-\uff5e\u3001\u3002]/u, 'the full-width character', 'its ASCII equivalent'],
 ]

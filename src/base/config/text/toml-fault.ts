@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why a text is no TOML, told for the person who wrote it. No message repeats a value: the line may hold a password.
+// Explains TOML syntax errors. Messages never repeat a value, since the line may hold a password.
 import { habitOf } from './habits.ts'
 import { findStray } from './stray-character.ts'
 import { tomlPlaces } from './toml-lines.ts'
 
 export interface TomlFault {
-  /** From 1. */
+  /** One-based. */
   readonly line: number
   readonly problem: string
 }
 
-/** `line` and `message` are what the parser says. */
+/** `line` and `message` come from the parser. */
 export function explainFault(text: string, line: number, message: string): TomlFault {
   const stray = findStray(text)
   if (stray !== undefined && stray.line <= line) return stray
@@ -44,14 +44,14 @@ function mistake(text: string, line: number, written: string, message: string): 
   if (name === undefined) return undefined
   // A base64 secret that slipped onto a line of its own looks like a key with an equals sign.
   const key = /^=?$/.test(value) && /[A-Z\d]/.test(name) ? 'key' : name
-  if (/^(#|$)/.test(value)) return `${key} has no value; for an empty text write ${key} = ""`
+  if (/^(#|$)/.test(value)) return `${key} has no value; for an empty string write ${key} = ""`
   if (/^(true|false)\b/i.test(value)) return 'true and false are written in lower case, with nothing after them'
-  if (/^[^"'[{]/.test(value)) return `texts, durations, sizes and addresses stand in quotes: ${key} = "…"`
-  if (/^"[^"]*$|^'[^']*$/.test(value)) return 'the quote that ends the text is missing'
+  if (/^[^"'[{]/.test(value)) return `strings, durations, sizes and addresses must be quoted: ${key} = "…"`
+  if (/^"[^"]*$|^'[^']*$/.test(value)) return 'the closing quote is missing'
   return undefined
 }
 
-/** A section or key that stands there twice, with the place of the first. */
+/** Describes a duplicate section or key, with the line of the first definition. */
 function redefinition(text: string, line: number): string | undefined {
   const places = tomlPlaces(text)
   const second = places.find((place) => place.line === line)

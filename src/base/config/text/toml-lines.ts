@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// On which line of a TOML text each key stands. The text has been parsed by then, so this only needs to find keys, not to check them.
+// Finds the line number of each key in a TOML document. Syntax checking is left to the parser.
 import { rowPath } from '../schema.ts'
 import { spelling } from './plain.ts'
 
@@ -20,25 +20,25 @@ interface TomlSection {
 
 export interface TomlPlace {
   readonly path: string
-  /** From 1. */
+  /** One-based. */
   readonly line: number
   readonly isHeader: boolean
 }
 
-/** Where the tables of a list stand, and the keys in them. Numbers instead of paths: there may be a hundred thousand tables. */
+/** Line numbers of a list's tables and keys, in typed arrays because a list may have 100,000 tables. */
 export interface TableLines {
   /** Names of keys as they are written, each once. */
   readonly names: readonly string[]
   /** For each header and key, from top to bottom: its line. */
   readonly lines: Int32Array
-  /** For each of `lines`: its place in `names`; -1 for a header. */
+  /** Parallel to `lines`: an index into `names`, or -1 for a header. */
   readonly keys: Int32Array
-  /** For each table: the place of its header in `lines`. */
+  /** For each table, the index of its header in `lines`. */
   readonly tables: Int32Array
 }
 
 export interface TomlLines {
-  /** The first line of each path, but for what `tables` has. */
+  /** The first line of each path that `tables` does not cover. */
   readonly paths: ReadonlyMap<string, number>
   /** By the path of the list. */
   readonly tables: ReadonlyMap<string, TableLines>
@@ -111,14 +111,14 @@ export function tomlPlaces(text: string): readonly TomlPlace[] {
   return places
 }
 
-/** Without a name, the place is the header of the section. */
+/** `visit` gets no name for a section header. */
 function visitPlaces(text: string, visit: (section: TomlSection, name: string | undefined, line: number) => void): void {
   /** Tables so far, by the path of their list. */
   const counts = new Map<string, number>()
   let section: TomlSection = { path: '', list: undefined }
   let header = ''
   const hasLongStrings = /"""|'''/.test(text)
-  /** The quotes that end the string of several lines which is open. */
+  /** The closing quotes of the current multi-line string. */
   let open: string | undefined
   let start = 0
   for (let number = 1; start <= text.length; number++) {
@@ -129,7 +129,7 @@ function visitPlaces(text: string, visit: (section: TomlSection, name: string | 
       if (line.includes(open)) open = undefined
       continue
     }
-    // In a long list, one table after the other has the same header.
+    // Fast path: consecutive tables of a list repeat the same header.
     const next = line === header && section.list !== undefined ? section.list : undefined
     const match = next === undefined ? HEADER.exec(line) : null
     if (next !== undefined || match !== null) {
@@ -160,7 +160,7 @@ const join = (section: string, path: string): string => (section === '' ? path :
 const normalPath = (written: string): string =>
   PLAIN.test(written) ? written : Array.from(written.matchAll(NAMES), ([name]) => name.replace(/^(["'])(.*)\1$/, '$2')).join('.')
 
-/** A header below a list belongs to the last table of it so far: [a.b] is 'a[1].b' after two times [[a]]. */
+/** A header under a list belongs to its latest table: after two [[a]], [a.b] is 'a[1].b'. */
 function withinLists(path: string, counts: ReadonlyMap<string, number>): string {
   const names = path.split('.')
   return names.reduce((above, name, at) => {

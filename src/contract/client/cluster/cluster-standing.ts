@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which brokers of a cluster count as alive, and whether this one can reach the metadata. A life of a broker that was silent for too long is fenced: its sessions are closed by others, for good.
+// Broker liveness, and this broker's connectivity to the metadata quorum. An incarnation that stays silent for too long is fenced
+// permanently, and other brokers close its sessions.
 import type { BrokerIdentity } from '../../record/session.ts'
 
-/** What is told must be taken at once, and without an exception. */
+/** Callbacks are synchronous and must not throw. */
 export interface StandingFollower {
-  /** Lives of brokers have been fenced, perhaps that of this one. */
+  /** Broker incarnations were fenced, possibly including this one. */
   fenced(): void
-  /** This node has lost the metadata while another one reaches it, is isolated, or was removed: clients are better off elsewhere. Told again as long as it is so. */
+  /**
+   * Clients should fail over: this node is isolated, was removed, or cannot reach the metadata while another node can. Repeated while
+   * that lasts.
+   */
   cutOff(): void
 }
 
@@ -15,11 +19,11 @@ export interface ClusterStanding {
   readonly hasMetadata: boolean
   /** No quorum has answered for six seconds, and `cluster.disconnect_without_quorum` is on: no client may stay connected. */
   readonly isIsolated: boolean
-  /** The life that the broker of this node leads. */
+  /** This broker's current incarnation. */
   readonly life: BrokerIdentity
-  /** Begins another one, after this one was fenced. Tries until it is registered. */
+  /** Registers a new incarnation after fencing. Retries until it succeeds. */
   renew(): Promise<BrokerIdentity>
-  /** Earlier lives of the same node are fenced as well. */
+  /** Fencing an incarnation also fences the node's earlier ones. */
   isFenced(life: BrokerIdentity): boolean
   follow(follower: StandingFollower): void
 }

@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who has used which join token.
+// Ensures that only one node redeems each join token.
 
 export interface ClaimedToken {
   readonly id: string
-  /** It is worth nothing afterwards. */
+  /** Expiry time. */
   readonly endsMs: number
-  /** The node that asks. It may ask again, since an answer can be lost. */
+  /** The redeeming node, which may retry after a lost response. */
   readonly by: string
 }
 
 export interface JoinClaims {
-  /** Resolves when it is committed that the token is this node's. Rejects with refusedByPeer when it is another's, or worth nothing any more, and as writes of KvClient do. */
+  /**
+   * Resolves once the claim is committed. Rejects with refusedByPeer if the token has expired or another node used it, otherwise like
+   * a KvClient write.
+   */
   claim(token: ClaimedToken): Promise<void>
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that belong to one topic each, as meta remembers them. An engine on its own numbers them, and meta sees to it that a number is given once. In a cluster meta gives the numbers.
+// The meta service's catalogue of independent logs. In a cluster, meta assigns the ids. A standalone engine picks them, and meta only
+// prevents reuse.
 import type { LogId, StorageType } from '../engine-client.ts'
 
 export interface CataloguedLog {
@@ -7,20 +8,20 @@ export interface CataloguedLog {
   readonly storage: StorageType
   readonly topic: string
   readonly createdAtMs: number
-  /** Of a log that was created in a cluster. */
+  /** Present if the log was created in a cluster. */
   readonly replication?: LogReplication
 }
 
-/** Which nodes a log began on. Its Raft group knows who has it now. */
+/** A log's initial membership. Its Raft group holds the current one. */
 export interface LogReplication {
-  /** As many nodes are to have a vote, as far as there are so many. */
+  /** Target number of voters, if enough nodes exist. */
   readonly replicas: number
-  /** The first one stands for election at once. */
+  /** The first voter campaigns immediately. */
   readonly voters: readonly number[]
   readonly learners: readonly number[]
 }
 
-/** What a node of a cluster enters. It gets a number from `firstId` on. */
+/** A request to create a log, whose id will be at least `firstId`. */
 export interface LogEntry extends Omit<CataloguedLog, 'id'> {
   readonly firstId: LogId
   readonly replication: LogReplication
@@ -28,31 +29,31 @@ export interface LogEntry extends Omit<CataloguedLog, 'id'> {
 
 export interface LogCatalogue {
   readonly logs: readonly CataloguedLog[]
-  /** Above every id that was ever given; 0 when none was. An id below it that is not in `logs` is of a log that was removed. */
+  /** Greater than every id assigned so far; 0 if none. A lower id missing from `logs` belongs to a removed log. */
   readonly nextId: LogId
 }
 
-/** 'exists': the topic has a log of that type under another id. 'taken': the id has been given to another log, which may be gone. */
+/** 'exists': the topic already has a log of that type. 'taken': the id was used by another, possibly removed, log. */
 export type LogCreation =
   | { readonly kind: 'created' }
   | { readonly kind: 'exists'; readonly id: LogId }
   | { readonly kind: 'taken'; readonly nextId: LogId }
 
-/** What is told must be taken at once, and without an exception. */
+/** Callbacks are synchronous and must not throw. */
 export interface LogFollower {
-  /** These are new, in the order of their ids, which are above all that were told before. */
+  /** Ids ascend within and across calls. */
   added(logs: readonly CataloguedLog[]): void
   removed(id: LogId): void
 }
 
 /** The catalogue as the nodes of a cluster use it. */
 export interface LogDirectory {
-  /** Enters a log, unless the topic has one of that type. Resolves when the follower of this node has been told of it. */
+  /** Adds a log unless the topic has one of that type. Resolves after the local listener was notified. */
   enter(log: LogEntry): Promise<void>
-  /** As `removeLog` of the MetaClient: the follower of this node has been told when it resolves. */
+  /** Like `MetaClient.removeLog`, but resolves after the local listener was notified. */
   strike(log: CataloguedLog): Promise<void>
-  /** Resolves with what there is now. The follower is told what becomes different from then on. To be called once. */
+  /** Resolves with the current catalogue and reports later changes. Call once. */
   follow(follower: LogFollower): Promise<LogCatalogue>
-  /** Resolves when the follower has been told all that was committed before the call. Rejects while the metadata has no leader. */
+  /** Resolves once the listener has seen everything committed before the call. Rejects while the metadata has no leader. */
   upToDate(): Promise<void>
 }

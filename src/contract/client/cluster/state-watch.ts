@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// How every node of a cluster learns of sessions and delayed messages, whichever broker has changed them: from its own replica, in the order of the commits. The replica may be behind.
+// Watches sessions and delayed messages in the local metadata replica. Changes from all brokers arrive in commit order, but may lag.
 import type { Session, SessionKey } from '../../record/session.ts'
 import type { DelayedEntry, DelayedKey } from '../delayed-client.ts'
 
-/** What is told must be taken at once, and without an exception. */
+/** Callbacks are synchronous and must not throw. */
 export interface StateFollower<Key, Value> {
-  /** The value as it is now; undefined: there is none any more. May be told again without a change. `isNews`: it has just been applied here; else it may have been so for any time. */
+  /** The current value, or undefined if deleted. May repeat. `isFresh` distinguishes a change just applied from replayed state. */
   changed(key: Key, value: Value | undefined, isNews: boolean): void
-  /** A snapshot has replaced a group, and all of it was told anew. Whatever else is known of this group and does not exist has gone without a word. */
+  /** A snapshot replaced the group and all its entries were reported. Known keys that fail `exists` were deleted without notification. */
   complete(group: number, exists: (key: Key) => boolean): void
 }
 
@@ -16,11 +16,11 @@ export interface StateWatch<Key, Value> {
   groupOf(key: Key): number
   /** Whether this node has the group's duties: it publishes and expires what comes due there. May change at any time. */
   hasDuties(group: number): boolean
-  /** Resolves when the followers have been told all that was committed before the call. Rejects while the group has no leader. */
+  /** Resolves once listeners have seen everything committed before the call. Rejects while the group has no leader. */
   upToDate(group: number): Promise<void>
-  /** Resolves when the follower has been told of all that this node has. */
+  /** Resolves after the existing local state has been reported. */
   follow(follower: StateFollower<Key, Value>): Promise<void>
-  /** Tells everybody everything once more, a little in each turn. */
+  /** Reports all state to all listeners again, spread over event-loop turns. */
   retell(): void
 }
 

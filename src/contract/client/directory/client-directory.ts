@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The clients that are connected to the brokers, for those who operate them.
+// The admin view of connected clients.
 
 /** A client and its connection. Times are milliseconds since 1970. */
 export interface ConnectedClient {
   readonly clientId: string
-  /** Undefined for one without an account. */
+  /** Undefined for an anonymous client. */
   readonly userName: string | undefined
-  /** Node whose broker serves it. */
+  /** The node that holds the connection. */
   readonly node: number
-  /** Host and port that it connects from. */
+  /** The client's host and port. */
   readonly remote: string
-  /** Name of the listener that it came in by. */
   readonly listener: string
   /** 3 for MQTT 3.1, 4 for 3.1.1, 5. */
   readonly protocolVersion: number
@@ -20,12 +19,12 @@ export interface ConnectedClient {
   readonly cleanStart: boolean
   /** How long the session outlives the connection; 0 for not at all. */
   readonly sessionExpirySeconds: number
-  /** Shared ones included. */
+  /** Includes shared subscriptions. */
   readonly subscriptions: number
-  /** QoS 1 and 2 messages on their way to the client, and on their way from it. */
+  /** Unacknowledged outbound and inbound QoS 1 and 2 messages. */
   readonly inFlightOut: number
   readonly inFlightIn: number
-  /** By the broker, on this connection. */
+  /** Totals for this connection, from the broker's perspective. */
   readonly sent: ClientTraffic
   readonly received: ClientTraffic
   /** Per second, over the last 10 to 20 seconds. */
@@ -37,22 +36,22 @@ export interface ClientTraffic {
   readonly bytes: number
 }
 
-/** All that is given must fit. */
+/** All given fields must match. */
 export interface ClientFilter {
-  /** Part of the client id. */
+  /** Substring match. */
   readonly clientId?: string | undefined
   readonly userName?: string | undefined
-  /** Host that it connects from. */
+  /** The client's host. */
   readonly address?: string | undefined
   readonly listener?: string | undefined
 }
 
 export interface ClientPage {
-  /** By client id, in the order of code units. With a filter there may be fewer than were asked for although more follow. */
+  /** Sorted by client id. A filtered page may be short even if more follow. */
   readonly clients: readonly ConnectedClient[]
-  /** Client id behind which the next page begins; undefined on the last one. */
+  /** The `after` value for the next page; undefined on the last. */
   readonly next: string | undefined
-  /** Nodes that did not answer: their clients are not here. */
+  /** Unresponsive nodes, whose clients are omitted. */
   readonly missing?: readonly number[]
 }
 
@@ -61,6 +60,9 @@ export interface ClientDirectory {
   find(clientId: string): Promise<ConnectedClient | undefined>
   /** Connected clients of all nodes. */
   count(): Promise<number>
-  /** Ends the connection; a v5 client is told 0x98 (administrative action). Its session stays. Resolves when the session is saved; false when there is no such client. */
+  /**
+   * Disconnects the client, with reason 0x98 in MQTT 5, and keeps its session. Resolves once the session is saved; false if there is
+   * no such client.
+   */
   disconnect(clientId: string): Promise<boolean>
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shared groups, for those who operate the brokers.
+// The admin view of shared subscriptions.
 import type { LogBacklog } from './session-directory.ts'
 
 export interface SharedGroup {
@@ -7,23 +7,23 @@ export interface SharedGroup {
   readonly name: string
   readonly group: string
   readonly filter: string
-  /** Members whose client is connected, and those whose client is away. */
+  /** Counts of online and offline members. */
   readonly connected: number
   readonly away: number
-  /** Messages of QoS 1 and 2 that were given to a member and are not finished. */
+  /** Dispatched but unacknowledged QoS 1 and 2 messages. */
   readonly inFlight: number
-  /** Logs in which something waits that was given to nobody yet. */
+  /** Messages not yet dispatched, by log. */
   readonly backlog: readonly LogBacklog[]
 }
 
 export interface SharedGroupPage {
-  /** By name. */
+  /** Sorted by name. */
   readonly groups: readonly SharedGroup[]
-  /** Name behind which the next page begins; undefined on the last one. */
+  /** The `after` value for the next page; undefined on the last. */
   readonly next: string | undefined
   /** Groups on all pages. */
   readonly total: number
-  /** Nodes that did not answer: groups that they hand out are not here. */
+  /** Unresponsive nodes; the groups that they dispatch are omitted. */
   readonly missing?: readonly number[]
 }
 

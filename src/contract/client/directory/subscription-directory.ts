@@ -1,38 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
-// The subscriptions of all clients, for those who operate the brokers: also of clients that are away.
+// The admin view of the subscriptions of online and offline sessions.
 import type { Subscription } from '../../record/session.ts'
 
 export interface ClientSubscription {
   readonly clientId: string
-  /** Node whose broker serves the client; undefined while it is away. */
+  /** The node that holds the connection; undefined while offline. */
   readonly node: number | undefined
-  /** Its filter is as the client gave it, with the name of a shared group. */
+  /** The filter includes any $share prefix. */
   readonly subscription: Subscription
 }
 
-/** All that is given must fit. */
+/** All given fields must match. */
 export interface SubscriptionFilter {
   readonly clientId?: string | undefined
-  /** As the client gave it. */
+  /** The filter exactly as subscribed. */
   readonly filter?: string | undefined
-  /** A topic whose messages the subscription gets. */
+  /** A topic that the filter must match. */
   readonly topic?: string | undefined
 }
 
-/** Subscriptions of connected clients come first, then those of clients that are away; by client id, then by filter. */
+/** A paging cursor. Online sessions sort before offline ones, then by client id and filter. */
 export interface SubscriptionPlace {
   readonly isAway: boolean
   readonly clientId: string
-  /** Undefined: behind all subscriptions of the client. */
+  /** Undefined means after all of the client's subscriptions. */
   readonly filter: string | undefined
 }
 
 export interface SubscriptionPage {
-  /** There may be fewer than were asked for although more follow. */
+  /** A page may be short even if more follow. */
   readonly subscriptions: readonly ClientSubscription[]
-  /** Behind which the next page begins; undefined on the last one. */
+  /** The `after` value for the next page; undefined on the last. */
   readonly next: SubscriptionPlace | undefined
-  /** Nodes that did not answer: subscriptions of their clients are not here. */
+  /** Unresponsive nodes, whose clients are omitted. */
   readonly missing?: readonly number[]
 }
 

@@ -79,7 +79,7 @@ describe('values', () => {
     const rule = 'permission = "deny"\naction = "All"\n'
     const { acl } = loaded(`[[security.acl]]\n${rule}topics = "a/#"\nqos = 1`).security
     assert.deepEqual(acl, [{ permission: 'deny', action: 'all', topics: ['a/#'], qos: [1] }])
-    assert.match(refused(`[[security.acl]]\n${rule}topics = "a, b"`), /topics = "a, b": expected a list of texts/)
+    assert.match(refused(`[[security.acl]]\n${rule}topics = "a, b"`), /topics = "a, b": expected a list of strings/)
   })
 
   it('a user name may have its letters composed or not, and is the same name', () => {
@@ -106,9 +106,9 @@ describe('values', () => {
   })
 
   it('an address is no place for a port or brackets', () => {
-    assert.match(refused('mqtt.bind = "127.0.0.1:1883"'), /expected an address alone: its port has a key of its own/)
+    assert.match(refused('mqtt.bind = "127.0.0.1:1883"'), /expected an address without a port: the port is a separate key/)
     assert.match(refused('mqtt.bind = "[::1]"'), /expected no brackets: "::1"/)
-    assert.match(refused('mqtt.bind = "*"'), /"0\.0\.0\.0" is for all/)
+    assert.match(refused('mqtt.bind = "*"'), /"0\.0\.0\.0" binds all/)
     assert.match(refused('mqtt.bind = "127.0.0.256"'), /expected an IP address or a host name/)
   })
 })
@@ -119,7 +119,7 @@ describe('secrets', () => {
     const outcome = loadConfig({ file: file(text) })
     assert.ok(outcome.kind === 'loaded')
     const printed = refused(renderEffective(outcome.settings))
-    const words = 'expected the secret itself: "…" only stands in its place where a configuration is printed'
+    const words = 'expected the secret itself: "…" is only the mask in a printed configuration'
     assert.match(printed, new RegExp(`cluster\\.secret = "…": ${words}`))
     assert.match(printed, new RegExp(`security\\.users\\[0\\]\\.password = "…": ${words}`))
   })

@@ -87,14 +87,14 @@ describe('configuration of a cluster', () => {
 
   it('the secret is in one place', () => {
     const both = problems('[cluster]\nsecret = "0123456789abcdef"\nsecret_file = "a"')
-    assert.deepEqual(both, ['c.toml:3: cluster.secret_file = "a": expected none beside cluster.secret: give one of the two'])
+    assert.deepEqual(both, ['c.toml:3: cluster.secret_file = "a": expected either this key or cluster.secret, not both'])
   })
 
   it('the secret is shown to nobody, also when it is refused', () => {
     const kept = 'abcdefghijklmnop'
     assert.doesNotMatch(renderEffective(loaded(`[cluster]\nsecret = "${kept}"`).settings), new RegExp(kept))
     const refused = problems('[cluster]\nsecret = "too short"')[0] ?? ''
-    assert.match(refused, /16 to 256 characters/)
+    assert.match(refused, /16 to 256 ASCII characters/)
     assert.doesNotMatch(refused, /too short/)
   })
 

@@ -30,7 +30,7 @@ describe('cluster.join_token', () => {
   it('needs a place for the secret, and is shown to nobody', () => {
     const outcome = load(`cluster.join_token=${TEXT}`)
     assert.ok(outcome.kind === 'refused')
-    assert.match(outcome.problems.map(formatProblem).join('\n'), /cluster\.secret_file = "": expected a file beside cluster\.join_token/)
+    assert.match(outcome.problems.map(formatProblem).join('\n'), /cluster\.secret_file = "": expected a file when cluster\.join_token/)
     const wrong = load('cluster.join_token=pasted_in_part', FILE)
     assert.ok(wrong.kind === 'refused')
     assert.doesNotMatch(wrong.problems.map(formatProblem).join('\n'), /pasted_in_part/)

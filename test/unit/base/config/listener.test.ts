@@ -129,7 +129,10 @@ describe('relations between the keys of listeners', () => {
   })
 
   it('keys without an effect are refused: somebody believes in them', () => {
-    assert.match(problems(row('transport = "tcp"\npath = "/x"')).join(), /neither path nor origins, because "tcp" is no WebSocket/)
+    assert.match(
+      problems(row('transport = "tcp"\npath = "/x"')).join(),
+      /neither path nor origins, because "tcp" is not a WebSocket transport/,
+    )
     assert.match(problems(TLS + row('transport = "tls"\norigins = ["null"]')).join(), /neither path nor origins/)
     assert.match(problems(row('transport = "ws"\nverify_client = "required"')).join(), /none of cert, key, ca, verify_client and identity/)
   })

@@ -119,7 +119,7 @@ describe('configuration: mistakes', () => {
 
   it('roles: a name twice, an unknown name, none', () => {
     for (const roles of ['["meta", "meta"]', '["meta", "brocker"]', '[]', '5']) {
-      assert.match(refused({ file: file(`roles = ${roles}`) }).join(), /^config.toml:1: roles = .*: expected a list of different names/)
+      assert.match(refused({ file: file(`roles = ${roles}`) }).join(), /^config.toml:1: roles = .*: expected a list of distinct names/)
     }
     assert.deepEqual(loaded({ settings: ['roles=engine, broker,meta'] }).roles, ['meta', 'broker', 'engine'])
   })

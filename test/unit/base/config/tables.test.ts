@@ -115,7 +115,7 @@ weather = 1
       `ROBUSTMQ_TOPIC__FILTER: topic.filter = "…": expected topic as a whole, ${words}`,
       `--set: topic[0].filter = "…": expected topic as a whole, ${words}`,
       '--set: topics: there is no such key, did you mean topic?',
-      '--set: topic[0].filter = 5: expected a text in quotes: a topic filter: "+" and "#" alone in their level, "#" in the last',
+      '--set: topic[0].filter = 5: expected a quoted string: a topic filter: "+" and "#" alone in their level, "#" in the last',
     ])
   })
 

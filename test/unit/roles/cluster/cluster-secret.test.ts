@@ -30,7 +30,7 @@ describe('the secret of a cluster', () => {
   it('a file that is missing, empty or something else is refused with its path and what to do', async () => {
     const refused = (message: RegExp) => ({ code: ERROR_CODES.configInvalid, message })
     await assert.rejects(read('/none/secret'), refused(/^cluster\.secret_file: there is no file \/none\/secret: copy it .*--create-secret/))
-    await assert.rejects(read(fileWith(' \n')), refused(/given is empty: expected 16 to 256 characters/))
+    await assert.rejects(read(fileWith(' \n')), refused(/given is empty: expected 16 to 256 ASCII characters/))
     await assert.rejects(read(fileWith('two words that are long enough')), refused(/given holds something else: expected 16 to 256/))
   })
 

@@ -28,7 +28,7 @@ describe('certificates', { skip: withoutOpenssl }, () => {
   it('that fit are found good; of those that do not, each problem is told once', async () => {
     assert.deepEqual(await check(`tls.cert=${one.cert}`, `tls.key=${one.key}`, `tls.ca=${authority.cert}`), [])
     const [mismatch, ...more] = await check(`tls.cert=${one.cert}`, `tls.key=${other.key}`)
-    assert.match(mismatch ?? '', /^the private key .*other\.key is not that of the certificate .*node-1\.crt$/)
+    assert.match(mismatch ?? '', /^the private key .*other\.key does not match the certificate .*node-1\.crt$/)
     assert.deepEqual(more, [], 'two listeners have the same certificate')
     assert.match((await check('tls.cert=/none.crt', `tls.key=${one.key}`)).join(), /^cannot read \/none\.crt: ENOENT/)
     assert.match((await check(`tls.cert=${one.key}`, `tls.key=${one.key}`)).join(), /^cannot use the certificate .*node-1\.key/)

@@ -49,8 +49,8 @@ describe('encodings', () => {
     )
     assert.match(refused(Buffer.from('# \xd6\xd0\xce\xc4\n# \xc9\xe8\xb1\xb8', 'latin1')), /^my\.toml:1: .*most likely GBK/)
     assert.match(refused(Buffer.from('# \xcf\xf0\xe8\xe2\xe5\xf2', 'latin1')), /^my\.toml:1: this is not UTF-8, but most likely /)
-    assert.match(refused(utf16.subarray(2)), /^my\.toml: this is UTF-16 without the mark/)
-    assert.match(refused(utf16.subarray(0, -1)), /^my\.toml: this is damaged UTF-16LE/)
+    assert.match(refused(utf16.subarray(2)), /^my\.toml: this is UTF-16 without a byte-order mark/)
+    assert.match(refused(utf16.subarray(0, -1)), /^my\.toml: this is corrupt UTF-16LE/)
   })
 
   it('NUL characters at the end are what a broken copy leaves', () =>
@@ -97,9 +97,9 @@ describe('files that are no TOML', () => {
 
 describe('slips', () => {
   for (const [text, expected] of [
-    ['[log]\nlevel = info', /^my\.toml:2: texts, .* stand in quotes: level = "…"$/],
-    ['[mqtt]\nkeep_alive_max = 90s', /^my\.toml:2: texts, durations, .* quotes: keep_alive_max = "…"$/],
-    ['[mqtt]\nbind = 0.0.0.0', /^my\.toml:2: .*addresses stand in quotes/],
+    ['[log]\nlevel = info', /^my\.toml:2: strings, .* must be quoted: level = "…"$/],
+    ['[mqtt]\nkeep_alive_max = 90s', /^my\.toml:2: strings, durations, .* quoted: keep_alive_max = "…"$/],
+    ['[mqtt]\nbind = 0.0.0.0', /^my\.toml:2: .*addresses must be quoted/],
     ['join = True', /^my\.toml:1: true and false are written in lower case/],
     ['node_id =', /^my\.toml:1: node_id has no value/],
     ['data_path = "C:\\data"', /^my\.toml:1: in double quotes a backslash begins an escape/],
@@ -107,7 +107,7 @@ describe('slips', () => {
     ['[mqtt]\nmax_qos = 1\n[log]\n[mqtt]\nbind = "::1"', /^my\.toml:4: \[mqtt\] begins on line 1 already: put all its keys there$/],
     ['[mqtt]\nmax_qos = 1\nmax_qos = 2', /^my\.toml:3: mqtt\.max_qos is set on line 2 already/],
     ['[mqtt]\nmax_qos = 1\nmaxQos = 2', /^my\.toml:3: mqtt\.max_qos = "…": expected one value: the key has one in my\.toml:2 already/],
-    ['log_level = "info\nnode_id = 1', /^my\.toml:1: the quote that ends the text is missing$/],
+    ['log_level = "info\nnode_id = 1', /^my\.toml:1: the closing quote is missing$/],
   ] as const)
     it(JSON.stringify(text), () => assert.match(refused(text), expected))
 

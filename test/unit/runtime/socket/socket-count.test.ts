@@ -6,7 +6,9 @@ import { getHeapSpaceStatistics } from 'node:v8'
 import { IS_TESTED_VERSION, YoungGeneration } from '../../../../src/runtime/node-memory.ts'
 import { SocketCount } from '../../../../src/runtime/socket/socket-count.ts'
 
-test('D-155 a young generation that is held does not grow for objects that survive, and does so afterwards', { skip: !IS_TESTED_VERSION && 'the heap is not tuned on this Node.js version' }, (context) => {
+test('D-155 a young generation that is held does not grow for objects that survive, and does so afterwards', {
+  skip: !IS_TESTED_VERSION && 'the heap is not tuned on this Node.js version',
+}, (context) => {
   const youngBytes = (): number => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0
   const kept: object[] = []
   const keepMore = (): void => {

@@ -150,7 +150,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     bench.listener.setTls({ ...base.tls, pair: next })
     assert.equal(shown(await dial(context, bench)), 'next')
     const crossed = { cert: next.cert, key: base.tls.pair.key }
-    assert.throws(() => bench.listener.setTls({ ...base.tls, pair: crossed }), /the private key .*server\.key is not that of .*next\.crt/)
+    assert.throws(() => bench.listener.setTls({ ...base.tls, pair: crossed }), /the private key .*server\.key does not match .*next\.crt/)
     assert.equal(shown(await dial(context, bench)), 'next')
     old.write('still here')
     await peer.until(() => peer.received === 'still here')

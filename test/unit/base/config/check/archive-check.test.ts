@@ -27,9 +27,9 @@ test('each type takes its own keys, and a place that can be one', () => {
     [`${COLD}bucket = "plant"`, /c.toml:5: archive\[0\].bucket = "plant": .*takes path/],
     [archive('type = "directory"', 'path = "data/archive/"'), /outside of data_path/],
     [archive(...S3), /url is missing: .*for Amazon a region/],
-    [archive(...S3, 'url = "http://minio:9000/plant"'), /the server alone/],
-    [archive(...S3, 'url = "http://[fe80::1]"'), /only this machine and its neighbours/],
-    [archive(...S3, 'url = "http://minio:9000"', 'ca = "ca.pem"'), /https:\/\/ beside ca/],
+    [archive(...S3, 'url = "http://minio:9000/plant"'), /the endpoint only/],
+    [archive(...S3, 'url = "http://[fe80::1]"'), /link-local addresses are not allowed/],
+    [archive(...S3, 'url = "http://minio:9000"', 'ca = "ca.pem"'), /https:\/\/ together with ca/],
     [archive('type = "mysql"', 'url = "postgresql://db/x"'), /begins with mysql:/],
     [archive('type = "mysql"', 'url = "mysql://db"'), /name of a database/],
   ] as const
@@ -46,7 +46,7 @@ test('a topic names an archive that there is, and nothing that contradicts it', 
   const contradictions = [
     [{ keep_local: '1d' }, /keep_local = "1d": expected archive = "NAME"/],
     [{ archive: 'cold', storage: 'memory' }, /storage = "memory": .*only messages on disk/],
-    [{ archive: 'cold', max_bytes: '1MiB' }, /max_bytes = "1MiB": .*would limit nothing/],
+    [{ archive: 'cold', max_bytes: '1MiB' }, /max_bytes = "1MiB": .*has no effect/],
   ] as const
   for (const [table, problem] of contradictions) {
     assert.match(problemsOf(COLD + topic(...Object.entries(table).map(([key, value]) => `${key} = "${value}"`))), problem)

@@ -102,7 +102,7 @@ for (const [name, codec, base64] of SAMPLES) {
 
 test('a size that is only announced takes no memory', () => {
   const fourGibibytesOfSnappy = Buffer.from('ffffffff0f0041', 'hex')
-  assert.throws(() => open(CODEC.snappy, fourGibibytesOfSnappy), /not the length that it announces/)
+  assert.throws(() => open(CODEC.snappy, fourGibibytesOfSnappy), /does not have its declared length/)
   const zstdWithTheLargestWindow = Buffer.from('28b52ffd00ff09000041', 'hex')
   assert.equal(open(CODEC.zstd, zstdWithTheLargestWindow).toString(), 'A')
 })
