@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, linkSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { REFERENCE_PAGE } from '../config-reference.ts'
 
 export interface DebianContent {
   readonly version: string
@@ -40,13 +41,15 @@ export function writeDebianPackage(root: string, directory: string, content: Deb
 /** What the package installs. Gives its size in KiB. */
 function writeTree(tree: string, root: string, { version, executable, licenses }: DebianContent): number {
   const read = (name: string): string => readFileSync(path.join(root, name), 'utf8')
-  put(tree, CONFIGURATION, read('config.toml').replace('# data_path = "./data"', `data_path = "${DATA_PATH}"`))
+  const configuration = read('config.toml').replace('# data_path = "./data"', `data_path = "${DATA_PATH}"`)
+  put(tree, CONFIGURATION, configuration.replace(REFERENCE_PAGE, '/usr/share/doc/robustmq/configuration-keys.md.gz'))
   put(tree, 'lib/systemd/system/robustmq.service', read('deploy/debian/robustmq.service'))
   put(tree, 'usr/share/lintian/overrides/robustmq', read('deploy/debian/lintian-overrides'))
   put(tree, 'usr/share/doc/robustmq/copyright', COPYRIGHT)
   for (const [name, text] of [
     ['LICENSES.gz', licenses],
     ['NEWS.gz', read('CHANGELOG.md')],
+    ['configuration-keys.md.gz', read(REFERENCE_PAGE)],
     ['changelog.gz', changelogOf(version)],
   ] as const)
     put(tree, `usr/share/doc/robustmq/${name}`, gzipSync(text, { level: 9 }))

@@ -128,6 +128,8 @@ base = "dc=example"
     assert.match(read('DEBIAN/control'), new RegExp(`^Version: ${version}$`, 'm'))
     assert.equal(read('DEBIAN/conffiles'), '/etc/robustmq/config.toml\n')
     assert.match(read('etc/robustmq/config.toml'), /^data_path = "\/var\/lib\/robustmq"$/m)
+    const [, reference = ''] = /described in (\S+)\.$/m.exec(read('etc/robustmq/config.toml')) ?? []
+    assert.match(execFileSync('zcat', [join(unpacked, reference)], { encoding: 'utf8' }), /^# Configuration keys$/m)
     execFileSync('cmp', [executable, join(unpacked, 'usr/bin/robustmq')])
     for (const name of ['postinst', 'prerm', 'postrm']) execFileSync('sh', ['-n', join(unpacked, 'DEBIAN', name)])
     if (spawnSync('systemd-analyze', ['--version']).error !== undefined) return context.skip('there is no systemd-analyze here')
