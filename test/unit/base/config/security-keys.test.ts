@@ -79,7 +79,11 @@ for (const [name, line, expected] of [
   ['an empty list', 'permission = "allow"\naction = "all"\ntopics = []', /topics = \[\]: expected a list/],
   ['ip', 'permission = "allow"\naction = "all"\nip = ["10.0.0.1/8"]', /ip = .*: expected .* CIDR/],
   ['qos', 'permission = "allow"\naction = "all"\nqos = [3]', /qos = \[3\]: expected a list of distinct integers from 0 to 2/],
-  ['retain beside subscribe', 'permission = "deny"\naction = "subscribe"\nretain = true', /acl\[0\]\.retain = true: expected no value with action = "subscribe"/],
+  [
+    'retain beside subscribe',
+    'permission = "deny"\naction = "subscribe"\nretain = true',
+    /acl\[0\]\.retain = true: expected no value with action = "subscribe"/,
+  ],
 ] as const) {
   test(`CVE-2018-12550 a rule that is wrong in ${name} refuses the start`, () =>
     assert.match(refused(`[[security.acl]]\n${line}\n`), expected))
