@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The page at '/api/docs': the admin API for people, made of its OpenAPI document.
+// Entry point of /api/docs, the admin API reference rendered from the OpenAPI document.
 import { render } from 'preact'
 import { ApiDocs } from './docs/api-docs-page.tsx'
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The page at '/': where an operator sees and steers what runs.
+// Entry point of the management console, served at '/'.
 import { render } from 'preact'
 import { App } from './page/app.tsx'
 

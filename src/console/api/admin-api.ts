@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls of the admin API. Addresses are relative to the page, so that a proxy may serve it below any path.
+// HTTP client for the admin API. URLs are relative to the page, so a proxy can serve the console under any path.
 
 import type { LoginAnswer, Role } from './answers.ts'
 import { parseResponse } from './exact-json.ts'
 
-/** An answer other than success: a problem document (RFC 9457), or none at all. */
+/** A failed request: the node returned a problem document (RFC 9457) or did not respond. */
 export class ApiFailure extends Error {
-  /** 0 when the node did not answer. */
+  /** The HTTP status, or 0 without a response. */
   readonly status: number
 
   constructor(status: number, message: string) {
@@ -34,21 +34,21 @@ export async function logIn(username: string, password: string): Promise<Login> 
 export class AdminApi {
   #token: string
   readonly #askLogin: () => Promise<Login>
-  /** Until somebody has logged in again. */
+  /** Pending while the user is being asked to log in again. */
   #renewal: Promise<void> | undefined
 
-  /** `askLogin` is called when the login does not count any more. Calls wait for the new one, and then go on. */
+  /** `promptLogin` is called when the token is rejected. Requests wait for the new token and are then retried. */
   constructor({ token }: Login, askLogin: () => Promise<Login>) {
     this.#token = token
     this.#askLogin = askLogin
   }
 
-  /** `path`: below /api/v1. `signal` calls the request off. */
+  /** `path` is relative to /api/v1. */
   get<T>(path: string, signal?: AbortSignal): Promise<T> {
     return this.#withLogin((token) => call<T>('GET', path, { token, ...(signal && { signal }) }))
   }
 
-  /** As `get`; undefined for what does not exist. */
+  /** Like `get`, but resolves to undefined on 404. */
   async find<T>(path: string): Promise<T | undefined> {
     try {
       return await this.get<T>(path)
@@ -66,7 +66,7 @@ export class AdminApi {
     return this.#withLogin((token) => call<T>(method, path, { token, body }))
   }
 
-  /** Gives each value of a stream as it comes. Resolves when the node has ended the stream, and when `signal` says so. */
+  /** Reads server-sent events until the node ends the stream or `signal` aborts. */
   async follow<T>(path: string, signal: AbortSignal, onValue: (value: T) => void): Promise<void> {
     const response = await this.#withLogin(async (token) => {
       const opened = await request('GET', path, { token, signal })
@@ -82,11 +82,11 @@ export class AdminApi {
         for (const line of lines) if (line.startsWith('data: ')) onValue(JSON.parse(line.slice('data: '.length)) as T)
       }
     } catch {
-      if (!signal.aborted) throw new ApiFailure(0, 'The connection to the node is lost.')
+      if (!signal.aborted) throw new ApiFailure(0, 'The connection to the node was lost.')
     }
   }
 
-  /** Has the browser keep the file that the node answers with. */
+  /** Saves the response as a browser download. */
   async download(path: string): Promise<void> {
     const response = await this.#withLogin(async (token) => {
       const answer = await request('GET', path, { token })
@@ -100,13 +100,13 @@ export class AdminApi {
     URL.revokeObjectURL(link.href)
   }
 
-  /** A WebSocket to the listener for MQTT. Only those who may publish get one. */
+  /** Opens a WebSocket that the admin port tunnels to the MQTT listener. Requires the operator role. */
   openMqtt(): WebSocket {
     const url = new URL('mqtt', location.href.replace(/^http/, 'ws').replace(/#.*$/, ''))
     return new WebSocket(url, ['mqtt', `token.${this.#token}`])
   }
 
-  /** Asks again when somebody has logged in anew. */
+  /** Runs a request, retrying it after a new login if it fails with 401. */
   async #withLogin<T>(ask: (token: string) => Promise<T>): Promise<T> {
     for (;;) {
       const token = this.#token
@@ -128,7 +128,7 @@ export class AdminApi {
   }
 }
 
-/** A name as a part of a path. Browsers drop '.' and '..' there, so the API takes them with a '~' before. */
+/** Encodes a name as a path segment. Browsers normalize '.' and '..' away, so the API accepts them escaped with '~'. */
 export const segmentOf = (name: string): string => encodeURIComponent(/^~*\.\.?$/.test(name) ? `~${name}` : name)
 
 interface RequestOptions {
@@ -156,7 +156,7 @@ async function request(method: string, path: string, { token, body, signal }: Re
       ...(signal !== undefined && { signal }),
     })
   } catch {
-    throw new ApiFailure(0, 'The node does not answer.')
+    throw new ApiFailure(0, 'The node is not responding.')
   }
 }
 
@@ -164,14 +164,14 @@ async function failureOf(response: Response): Promise<ApiFailure> {
   const answer: unknown = await response.json().catch(() => undefined)
   const { detail, errors = [] } = (answer ?? {}) as Problem
   const fields = errors.map(({ field, message }) => `${field.replace(/^(body|query|path)\./, '')}: ${message}`).join('; ')
-  return new ApiFailure(response.status, sentence(fields || detail || `the node answered with status ${response.status}`))
+  return new ApiFailure(response.status, sentence(fields || detail || `the node responded with status ${response.status}`))
 }
 
-/** A query of what is given; texts that are empty are left out. */
+/** Builds a query string, omitting undefined and empty values. */
 export function queryOf(values: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const given = Object.entries(values).filter(([, value]) => value !== undefined && value !== '')
   return given.length === 0 ? '' : `?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}`
 }
 
-/** The API writes details for log lines too: in lower case, and without a full stop. */
+/** Capitalizes and punctuates an API error detail, which is written in the style of a log message. */
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith('.') ? '' : '.'}`

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the cluster stands: what each node says of itself and of the Raft groups that it is a member of, put side by side.
+// Cluster status, assembled from each node's report on itself and its Raft groups.
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
 import type { ListAnswer, MemberAnswer, NodeAnswer, RaftGroup } from './answers.ts'
 import { type Polled, usePolled } from './polled.ts'
 
-/** A replica that lacks what was committed at the last look is behind. */
+/** A replica counts as lagging if it has not applied the commit index of the previous poll. */
 const EVERY_MS = 3000
 
 export interface ClusterView {
@@ -16,21 +16,21 @@ export interface ClusterView {
 export interface GroupView {
   readonly id: number
   readonly kind: RaftGroup['kind']
-  /** As most recent terms have it; undefined while there is none. */
+  /** The leader in the highest reported term, if there is one. */
   readonly leader: number | undefined
   readonly voters: readonly number[]
   readonly replicas: ReadonlyMap<number, Replica>
 }
 
 export interface Replica {
-  /** 'alone': the node shares this group with no other. */
+  /** 'alone' means that each node runs its own unreplicated instance of the group; 'silent' that the node did not respond. */
   readonly state: 'leads' | 'follows' | 'learns' | 'alone' | 'silent'
-  /** Entries that it lacks of what was committed at the last look. */
+  /** Entries between the applied index and the commit index of the previous poll. */
   readonly behind: number
 }
 
 export function useCluster(api: AdminApi): Polled<ClusterView> {
-  /** By group. */
+  /** Commit index at the previous poll, by group id. */
   const commits = useRef<ReadonlyMap<number, number>>(new Map())
   return usePolled('cluster', EVERY_MS, async () => {
     const { data: members } = await api.get<ListAnswer<MemberAnswer>>('/nodes')
@@ -51,7 +51,7 @@ interface Seen {
 }
 
 function viewOf(id: number, seen: readonly Seen[], committed: number): GroupView {
-  // The newest term knows who leads and who belongs to the group.
+  // The report with the highest term decides leader and membership.
   const newest = seen.reduce((best, one) => (one.group.term > best.group.term || one.group.role === 'leader' ? one : best)).group
   const replicas = new Map<number, Replica>()
   for (const node of newest.voters) replicas.set(node, { state: 'silent', behind: 0 })
@@ -64,9 +64,9 @@ function viewOf(id: number, seen: readonly Seen[], committed: number): GroupView
   return { id, kind: newest.kind, leader: newest.leader ?? undefined, voters: newest.voters, replicas }
 }
 
-/** What somebody should look at, in sentences. */
+/** Describes the conditions that need an operator's attention. */
 export function troublesOf({ members, groups }: ClusterView): readonly string[] {
-  const silent = members.filter(({ answers }) => !answers).map(({ nodeId }) => `Node ${nodeId} does not answer.`)
+  const silent = members.filter(({ answers }) => !answers).map(({ nodeId }) => `Node ${nodeId} is unreachable.`)
   const versions = [...new Set(members.flatMap(({ version }) => version ?? []))]
   const leaderless = groups.filter(({ leader }) => leader === undefined)
   const behind = groups.filter(({ replicas }) => [...replicas.values()].some((replica) => replica.behind > 0))
@@ -74,8 +74,8 @@ export function troublesOf({ members, groups }: ClusterView): readonly string[] 
     ...silent,
     ...members.flatMap(({ nodeId, reasons = [], warnings = [] }) => [...reasons, ...warnings].map((text) => `Node ${nodeId}: ${text}`)),
     ...(versions.length > 1 ? [`The nodes have different versions: ${versions.join(', ')}.`] : []),
-    ...(leaderless.length > 0 ? [`${countOf(leaderless.length, 'group has', 'groups have')} no leader: what they hold waits.`] : []),
-    ...(behind.length > 0 ? [`${countOf(behind.length, 'group has a replica', 'groups have replicas')} that catch up.`] : []),
+    ...(leaderless.length > 0 ? [`${countOf(leaderless.length, 'group has', 'groups have')} no leader: requests are blocked.`] : []),
+    ...(behind.length > 0 ? [`${countOf(behind.length, 'group has', 'groups have')} lagging replicas.`] : []),
   ]
 }
 

@@ -47,7 +47,7 @@ function quoteMembers(json: string, name: string): string {
   let text = ''
   let copied = 0
   let previous = ''
-  /** Within the value that is being replaced. */
+  /** Nesting depth inside the value being replaced; undefined outside it. */
   let depth: number | undefined
   for (const { 0: token, index } of json.matchAll(TOKEN)) {
     const end = index + token.length

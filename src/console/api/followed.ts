@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The last values of a stream, the newest first, for as long as the page shows them.
+// Hook that subscribes to a server-sent event stream and keeps its latest values, newest first.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
 
-/** More than anybody reads; older ones go. */
+/** Older values are discarded. */
 const VALUES_MAX = 300
-/** Values that come together are drawn together. */
+/** Values that arrive within this interval share one render. */
 const DRAW_MS = 200
 const AGAIN_MS = 2000
 
-/** A value with a number of its own, which keeps its place on the page. */
+/** A value with a sequence number, which serves as its stable render key. */
 export interface Numbered<T> {
   readonly number: number
   readonly value: T
@@ -17,15 +17,15 @@ export interface Numbered<T> {
 
 export interface Followed<T> {
   readonly values: readonly Numbered<T>[]
-  /** Values that came since the beginning. */
+  /** Total number of values received, including discarded ones. */
   readonly count: number
-  /** 'ended': the node does not go on. */
+  /** 'ended' means that the stream failed or the node closed it. */
   readonly state: 'off' | 'open' | 'ended'
   readonly failure: Error | undefined
   readonly clear: () => void
 }
 
-/** `path`: below /api/v1; undefined for nothing. Begins anew when it changes. `isSteady`: an interrupted stream is opened again. */
+/** Restarts when `path` changes; undefined turns the stream off. With `reconnects`, an interrupted stream is reopened. */
 export function useFollowed<T>(api: AdminApi, path: string | undefined, isSteady: boolean): Followed<T> {
   const [, draw] = useState(0)
   const [state, setState] = useState<Followed<T>['state']>('off')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The login, kept for as long as the browser's tab is open: a page that is loaded again goes on with it.
+// Stores the login in session storage, so it survives a reload but not closing the tab.
 import type { Login } from './admin-api.ts'
 
 const KEY = 'robustmq-login'

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// A long list, one page at a time: the browser never holds more, however many entries there are.
+// Hook that polls one page of a paginated list, so browser memory does not depend on the list's length.
 import { type AdminApi, queryOf } from './admin-api.ts'
 import type { PageAnswer } from './answers.ts'
 import { type Polled, usePolled } from './polled.ts'
 
 const PAGE_SIZE = 50
-/** With a filter an answer may hold few entries although more follow: so many are asked for before what there is is shown. */
+/** A filtered response can be short even though more entries follow. This limits the requests made to fill one page. */
 const ANSWERS_MAX = 20
 const EVERY_MS = 5000
 
 export type ListFilter = Readonly<Record<string, string | boolean | undefined>>
 
-/** `path`: below /api/v1. `place`: the address of the page, which holds an 'after' for each page that was turned. */
+/** `params` is the console URL's query, which holds one `after` cursor for each page visited. */
 export function useListed<T>(api: AdminApi, path: string, filter: ListFilter, place: URLSearchParams): Polled<PageAnswer<T>> {
   const after = place.getAll('after').at(-1)
   return usePolled(`${path}${queryOf({ ...filter, after })}`, EVERY_MS, () => loadPage<T>(api, path, filter, after))

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// A value of the node that is asked for again and again, as long as somebody looks at the page.
+// Hook that polls a value while the browser tab is visible.
 import { useEffect, useRef, useState } from 'preact/hooks'
 
 export interface Polled<T> {
-  /** The last one that came; undefined before the first. */
+  /** The latest result; undefined until the first request succeeds. */
   readonly value: T | undefined
   /** Why the last attempt failed. */
   readonly failure: Error | undefined
@@ -16,7 +16,7 @@ interface State<T> {
   readonly failure: Error | undefined
 }
 
-/** `key` says what `load` asks for: with another one, values of the one before are not shown any more. */
+/** `key` identifies what `load` fetches. When the key changes, the previous value is dropped. */
 export function usePolled<T>(key: string, everyMs: number, load: () => Promise<T>): Polled<T> {
   const [state, setState] = useState<State<T>>({ key, value: undefined, failure: undefined })
   const latest = useRef(load)
@@ -26,7 +26,7 @@ export function usePolled<T>(key: string, everyMs: number, load: () => Promise<T
   useEffect(() => {
     let isOver = false
     let timer: number | undefined
-    /** Answers may overtake each other; the last question counts. */
+    /** Responses can arrive out of order; only the latest request counts. */
     let asked = 0
     const ask = async (): Promise<void> => {
       clearTimeout(timer)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers to a search, which a node gives request by request: as long as they are partial, the next one is asked for.
+// Hook that runs a message search, requesting continuations for as long as the node returns partial results.
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from './admin-api.ts'
 import type { Message } from './answers.ts'
@@ -33,19 +33,19 @@ export interface Searched<T> {
   readonly scanned: number
   readonly skipped: number
   readonly isBusy: boolean
-  /** Something has not been looked at yet. */
+  /** Part of the range has not been scanned yet. */
   readonly hasMore: boolean
   readonly failure: Error | undefined
   readonly goOn: () => void
   readonly stop: () => void
 }
 
-/** For one question: a component that asks another one has another key. */
+/** Runs a single query. To run a different one, remount the component with a new key. */
 export function useSearched<T extends { readonly data: readonly unknown[]; readonly meta: Coverage }>(
   api: AdminApi,
   path: string,
   query: Readonly<Record<string, string | number | boolean | undefined>>,
-  /** Asking pauses when so many entries have come. */
+  /** The search pauses after this many results. */
   entriesAtOnce = Number.POSITIVE_INFINITY,
 ): Searched<T> {
   const [answers, setAnswers] = useState<readonly T[]>([])
@@ -88,7 +88,7 @@ export function useSearched<T extends { readonly data: readonly unknown[]; reado
   }
 }
 
-/** The rows of all parts by topic, each in the order of time. Parts cover different messages, but may share intervals. */
+/** Merges partial results into one time-ordered line per topic. Parts cover disjoint messages but can share an interval. */
 export function linesOf(parts: readonly SeriesPart[]): ReadonlyMap<string, readonly SeriesRow[]> {
   const lines = new Map<string, Map<string, SeriesRow>>()
   for (const { data, meta } of parts) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much goes through all nodes: rates, made of the differences between its counts.
+// Cluster-wide traffic rates, computed from the differences between successive counter samples.
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
 import type { StatsAnswer } from './answers.ts'
@@ -9,7 +9,7 @@ export const TRAFFIC_EVERY_MS = 2000
 /** Five minutes. */
 const RATES_MAX = 150
 
-/** By the second, but for the clients. */
+/** Per-second rates, except for `clients`, which is a gauge. */
 export interface Rates {
   readonly clients: number
   readonly messagesIn: number
@@ -21,7 +21,7 @@ export interface Rates {
 
 export interface Traffic {
   readonly stats: StatsAnswer
-  /** The newest is the last; none before the second answer. */
+  /** Oldest first; empty until the second sample. */
   readonly rates: readonly Rates[]
 }
 
@@ -45,7 +45,7 @@ export function useTraffic(api: AdminApi) {
   })
 }
 
-/** Undefined when a node has started anew in between, or other nodes have answered than before. */
+/** Returns undefined if the samples are not comparable: a node restarted, or a different set of nodes responded. */
 export function rateBetween(before: Seen, now: Seen): Rates | undefined {
   const seconds = (now.atMs - before.atMs) / 1000
   const grown = (count: (stats: StatsAnswer) => number): number => (count(now.stats) - count(before.stats)) / seconds

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All routes by heading, with a search, and how to log in.
+// The API reference page: login instructions and a searchable list of routes grouped by tag.
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { type OpenApi, type Route, routesByHeading } from './open-api.ts'
 import { RouteDetails } from './route-details.tsx'
@@ -10,10 +10,10 @@ export function ApiDocs() {
   useEffect(() => {
     const load = async (): Promise<void> => {
       const response = await fetch('openapi.json')
-      if (!response.ok) throw new Error(`The node answered with status ${response.status}.`)
+      if (!response.ok) throw new Error(`The node responded with status ${response.status}.`)
       setDocument((await response.json()) as OpenApi)
     }
-    load().catch((failure: Error) => setProblem(`The description of the API cannot be loaded. ${failure.message}`))
+    load().catch((failure: Error) => setProblem(`Cannot load the API reference. ${failure.message}`))
   }, [])
   if (document === undefined) return <main class="docs">{problem !== '' && <p class="notice bad">{problem}</p>}</main>
   return <Document document={document} />
@@ -26,7 +26,7 @@ function Document({ document }: { readonly document: OpenApi }) {
   const shown = [...headings]
     .map(([heading, routes]) => [heading, routes.filter((route) => fits(route, search))] as const)
     .filter(([, routes]) => routes.length > 0)
-  // From here the browser finds the place, which did not exist when the page came.
+  // The anchor did not exist when the page loaded, so the browser could not scroll to it.
   useEffect(() => {
     if (place !== '') window.document.getElementById(place)?.scrollIntoView()
   }, [place])
@@ -65,7 +65,7 @@ function Document({ document }: { readonly document: OpenApi }) {
             onInput={(event) => setSearch(event.currentTarget.value)}
           />
         </search>
-        {shown.length === 0 && <p class="empty">No route fits.</p>}
+        {shown.length === 0 && <p class="empty">No matching routes.</p>}
         {shown.map(([heading, routes]) => (
           <section key={heading}>
             <h2 id={idOf(heading)}>{heading}</h2>
@@ -89,7 +89,7 @@ function Introduction() {
   -d '{"username": "admin", "password": "PASSWORD"}' | sed 's/.*"token":"\\([^"]*\\)".*/\\1/')`}
       </pre>
       <p>
-        Lists come in pages: give <code>meta.next</code> of an answer as <code>after</code> to get the next one. A failure is a problem
+        Lists are paginated: pass a response's <code>meta.next</code> as <code>after</code> to get the next page. An error is a problem
         document (RFC 9457), whose <code>code</code> is for programs and whose <code>detail</code> says what to do.
       </p>
     </section>
@@ -101,7 +101,7 @@ const idOf = (heading: string): string => heading.toLowerCase().replaceAll(' ', 
 const fits = ({ method, path, operation }: Route, search: string): boolean =>
   `${method} ${path} ${operation.summary} ${operation.tags.join(' ')}`.toLowerCase().includes(search.trim().toLowerCase())
 
-/** What stands behind the '#' of the address. */
+/** Tracks the URL fragment. */
 function usePlaceOnPage(): string {
   const [place, setPlace] = useState(location.hash.slice(1))
   useEffect(() => {

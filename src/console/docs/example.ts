@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// A command line for curl that makes a call: what has to be filled in is in capitals.
+// Builds an example curl command for a route, with placeholders in capitals.
 import { resolve } from './fields.ts'
 import type { OpenApi, Route, Schema } from './open-api.ts'
 import { isStream, schemaOf } from './open-api.ts'
 
-/** `api`: address of the API, 'http://127.0.0.1:58080'. */
+/** `api` is the base URL, such as 'http://127.0.0.1:58080'. */
 export function curlExample(document: OpenApi, { method, path, operation }: Route, api: string): string {
   const { parameters = [], requestBody, description } = operation
   const given = new Map(parameters.map(({ name, schema }) => [name, String(schema.examples?.[0] ?? schema.enum?.[0] ?? placeholder(name))]))
@@ -22,7 +22,7 @@ export function curlExample(document: OpenApi, { method, path, operation }: Rout
   return words.join(' \\\n  ')
 }
 
-/** What the schema gives as an example; else every field that has to be there, or all when none has to. */
+/** Returns the schema's own example, or builds one from its required fields (all fields if none is required). */
 export function exampleOf(document: OpenApi, schema: Schema, name = 'value'): unknown {
   const {
     examples,
@@ -51,5 +51,5 @@ export function exampleOf(document: OpenApi, schema: Schema, name = 'value'): un
   return type === 'object' ? {} : placeholder(name)
 }
 
-/** clientId is CLIENT-ID. */
+/** Turns clientId into CLIENT-ID. */
 const placeholder = (name: string): string => name.replaceAll(/([a-z])([A-Z])/g, '$1-$2').toUpperCase()

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// A schema as rows of a table: one for each field, those of objects inside it indented below.
+// Flattens a schema into table rows, one per field, with nested fields following their parent.
 import type { OpenApi, Schema } from './open-api.ts'
 
 export interface Field {
   readonly name: string
-  /** How many objects it is inside of. */
+  /** Nesting level, from 0. */
   readonly depth: number
   readonly type: string
   readonly isRequired: boolean
   readonly text: string
 }
 
-/** Schemas may contain themselves. */
+/** Schemas can be recursive. */
 const DEPTH_MAX = 4
-/** More values of a closed set stand in the text, where there is room. */
+/** Longer enums are listed in the description column, which is wider. */
 const VALUES_MAX = 3
 
 export function fieldsOf(document: OpenApi, schema: Schema, depth = 0): readonly Field[] {
@@ -36,7 +36,7 @@ export function resolve({ components }: OpenApi, schema: Schema): Schema {
   return name === undefined ? schema : { ...components.schemas[name], ...schema }
 }
 
-/** The object that a schema describes, by itself or as the entry of a list. */
+/** Returns the object schema that `schema` describes directly or as its array item. */
 function objectIn(document: OpenApi, schema: Schema): Schema | undefined {
   const { properties, items, allOf, ...rest } = resolve(document, schema)
   if (properties !== undefined) return { ...rest, properties }
@@ -44,7 +44,7 @@ function objectIn(document: OpenApi, schema: Schema): Schema | undefined {
   return items && objectIn(document, items)
 }
 
-/** 'integer', 'list of strings', '"json" or "hex"'. */
+/** A readable type name, such as 'integer', 'list of strings' or '"json" or "hex"'. */
 export function typeText(document: OpenApi, schema: Schema): string {
   const { type, enum: values, items, anyOf, oneOf, allOf, format } = resolve(document, schema)
   const alternatives = anyOf ?? oneOf
@@ -60,10 +60,10 @@ export function typeText(document: OpenApi, schema: Schema): string {
   return typeof type === 'string' ? type : type.length > 3 ? 'any' : type.join(' or ')
 }
 
-/** The description, with the bounds that hold. */
+/** The field's description, followed by its constraints and default. */
 export function textOf(document: OpenApi, schema: Schema): string {
   const { description, minimum, maximum, minLength, maxLength, default: fallback, enum: values = [] } = resolve(document, schema)
-  // Generators write the bounds of whole numbers as such.
+  // zod gives every integer the safe-integer range, which is not worth showing.
   const isBound = (value: number | undefined): value is number => value !== undefined && Math.abs(value) < Number.MAX_SAFE_INTEGER
   const bounds = [
     isBound(minimum) && isBound(maximum) ? `${minimum} to ${maximum}.` : isBound(minimum) ? `At least ${minimum}.` : '',

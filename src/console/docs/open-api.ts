@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the page reads of an OpenAPI 3.1 document, and its operations by heading.
+// The subset of OpenAPI 3.1 that the reference page reads.
 
 export interface Schema {
   readonly $ref?: string
@@ -37,7 +37,7 @@ export interface Operation {
   readonly parameters?: readonly Parameter[]
   readonly requestBody?: { readonly content: Content }
   readonly responses: Readonly<Record<string, { readonly description: string; readonly content?: Content }>>
-  /** What a person types in a shell for the same. */
+  /** The equivalent `robustmq ctl` command. */
   readonly 'x-command-line'?: string
 }
 
@@ -48,14 +48,14 @@ export interface OpenApi {
 }
 
 export interface Route {
-  /** Of the place on the page: 'get-clients-clientId'. */
+  /** The route's anchor, such as 'get-clients-clientId'. */
   readonly id: string
   readonly method: string
   readonly path: string
   readonly operation: Operation
 }
 
-/** Headings in the order of their first route. */
+/** Groups routes by their first tag, in document order. */
 export function routesByHeading({ paths }: OpenApi): ReadonlyMap<string, readonly Route[]> {
   const headings = new Map<string, Route[]>()
   for (const [path, operations] of Object.entries(paths)) {
@@ -68,8 +68,7 @@ export function routesByHeading({ paths }: OpenApi): ReadonlyMap<string, readonl
   return headings
 }
 
-/** Whether the answer goes on until the caller leaves. */
 export const isStream = ({ responses }: Operation): boolean => responses[200]?.content?.['text/event-stream'] !== undefined
 
-/** The one schema of a request or an answer, whatever the content type. */
+/** Returns the schema of a body's first content type. */
 export const schemaOf = (content: Content | undefined): Schema | undefined => Object.values(content ?? {})[0]?.schema

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One route: closed it is a line, open it says what the route takes and answers, how it fails, and shows a call.
+// A collapsible entry for one route: parameters, response, errors and an example.
 import { useEffect, useState } from 'preact/hooks'
 import { curlExample } from './example.ts'
 import { type Field, fieldsOf, textOf, typeText } from './fields.ts'
@@ -8,7 +8,7 @@ import { isStream, type OpenApi, type Route, schemaOf } from './open-api.ts'
 interface RouteDetailsProps {
   readonly document: OpenApi
   readonly route: Route
-  /** Whether the address names it. */
+  /** Whether the URL fragment points to this route. */
   readonly isMeant: boolean
 }
 
@@ -20,7 +20,7 @@ export function RouteDetails({ document, route, isMeant }: RouteDetailsProps) {
   }, [isMeant])
   const onToggle = (details: HTMLDetailsElement): void => {
     setOpen(details.open)
-    // So that the address of the page can be given to others.
+    // Keeps the URL shareable.
     if (details.open) history.replaceState(null, '', `#${id}`)
   }
   const role = /^Role: (\w+)/.exec(operation.description)?.[1]
@@ -55,21 +55,21 @@ function Body({ document, route }: { readonly document: OpenApi; readonly route:
       }))
   return (
     <div class="body">
-      <Fields title="In the path" fields={given('path')} />
+      <Fields title="Path parameters" fields={given('path')} />
       <Fields title="Query" fields={given('query')} />
       {body && <Fields title="Body" fields={fieldsOf(document, body)} />}
       {answer ? (
         <Fields
-          title={isStream(route.operation) ? 'Answer: a stream of server-sent events' : `Answer (${status})`}
+          title={isStream(route.operation) ? 'Response: a stream of server-sent events' : `Response (${status})`}
           fields={fieldsOf(document, answer)}
           isAnswer
         />
       ) : (
         <p>
-          <b>Answer ({status})</b> without content.
+          <b>Response ({status})</b> without content.
         </p>
       )}
-      <h3>Failures</h3>
+      <h3>Errors</h3>
       <table>
         <tbody>
           {failures.map(([code, { description }]) => (
@@ -84,7 +84,7 @@ function Body({ document, route }: { readonly document: OpenApi; readonly route:
       <pre>{curlExample(document, route, location.origin)}</pre>
       {commandLine !== undefined && (
         <>
-          <p>The same from a shell:</p>
+          <p>With the CLI:</p>
           <pre>{commandLine}</pre>
         </>
       )}

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The whole console: the login, then the frame with the page that the address names.
+// Root component: shows the login form, then routes the URL to a page.
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { AdminApi, type Login } from '../api/admin-api.ts'
@@ -37,13 +37,13 @@ import { usePlace } from './route.ts'
 import { SchemaPage } from './schema/schema.tsx'
 import { SchemasPage } from './schema/schemas.tsx'
 
-/** By the first word of the address: its title, and what it shows. */
+/** Title and component of each page, by first path segment. */
 const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponent<PageProps>]> = new Map([
   ['diagnosis', ['Why no messages?', DiagnosisPage]],
   ['clients', ['Clients', ClientsPage]],
   ['sessions', ['Sessions', SessionsPage]],
   ['subscriptions', ['Subscriptions', SubscriptionsPage]],
-  ['shared-groups', ['Shared groups', SharedGroupsPage]],
+  ['shared-groups', ['Shared subscriptions', SharedGroupsPage]],
   ['topics', ['Topics', TopicsPage]],
   ['search', ['Search', SearchPage]],
   ['retained', ['Retained messages', RetainedPage]],
@@ -60,7 +60,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['access', ['Access', AccessPage]],
   ['operators', ['Operators', OperatorsPage]],
 ])
-/** Pages about one thing, which is named by the second word. */
+/** Detail pages, whose second path segment names the resource. */
 const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name: string }>> = new Map([
   ['clients', ClientPage],
   ['topics', TopicPage],
@@ -69,7 +69,7 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['schemas', SchemaPage],
   ['connectors', DeadLettersPage],
 ])
-/** They say something also on a node that serves no clients. */
+/** Sections that also work on a node that serves no clients. */
 const OF_EVERY_NODE: readonly string[] = ['cluster', 'configuration', 'access', 'operators']
 
 export function App() {
@@ -83,12 +83,12 @@ export function App() {
 
 interface ConsoleProps {
   readonly login: Login
-  /** Undefined: logged out. */
+  /** Called with undefined on logout. */
   readonly onChange: (login: Login | undefined) => void
 }
 
 function Console({ login, onChange }: ConsoleProps) {
-  /** Calls that wait for a new login. */
+  /** Set while requests are blocked until the user logs in again. */
   const [waiting, setWaiting] = useState<{ readonly goOn: (login: Login) => void }>()
   const api = useMemo(() => new AdminApi(login, () => new Promise((goOn) => setWaiting({ goOn }))), [])
   const logInAgain = (next: Login): void => {
@@ -97,7 +97,7 @@ function Console({ login, onChange }: ConsoleProps) {
     waiting?.goOn(next)
   }
   const place = usePlace()
-  // Asked for on every page, so that the overview has its past when somebody comes back to it.
+  // Polled on every page, so the overview charts keep their history.
   const traffic = useTraffic(api)
   const [section = '', name] = place.path
   const [title, Page] = PAGES.get(section) ?? ['Overview', undefined]

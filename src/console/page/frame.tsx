@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What stands around every page: the sections, and who is logged in.
+// The layout around every page: navigation sidebar and current user.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Login } from '../api/admin-api.ts'
@@ -19,7 +19,7 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
       ['clients', 'Clients'],
       ['sessions', 'Sessions'],
       ['subscriptions', 'Subscriptions'],
-      ['shared-groups', 'Shared groups'],
+      ['shared-groups', 'Shared subscriptions'],
     ],
   ],
   [
@@ -41,7 +41,7 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
     ],
   ],
   [
-    'Now',
+    'Live',
     [
       ['events', 'Events'],
       ['trace', 'Trace'],
@@ -49,7 +49,7 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
     ],
   ],
   [
-    'Operation',
+    'Administration',
     [
       ['cluster', 'Cluster'],
       ['access', 'Access'],
@@ -62,7 +62,7 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
 interface FrameProps {
   readonly login: Login
   readonly section: string
-  /** Of the page that is shown. */
+  /** Title of the current page. */
   readonly title: string
   readonly onLogout: () => void
   readonly children: ComponentChildren
@@ -70,12 +70,12 @@ interface FrameProps {
 
 export function Frame({ login, section, title, onLogout, children }: FrameProps) {
   const main = useRef<HTMLElement>(null)
-  /** On a narrow screen, where the sections have no room beside the page. */
+  /** Whether the menu is expanded. Only narrow screens collapse it. */
   const [isOpen, setOpen] = useState(false)
   useEffect(() => {
     document.title = `${title} · RobustMQ`
     setOpen(false)
-    // The keyboard goes on where the new page begins, and a screen reader reads it.
+    // Moves keyboard and screen reader focus to the new page.
     main.current?.focus({ preventScroll: true })
     scrollTo(0, 0)
   }, [title])
@@ -98,7 +98,7 @@ export function Frame({ login, section, title, onLogout, children }: FrameProps)
                   {name}
                 </a>
               ))}
-              {heading === 'Operation' && <a href="api/docs">API</a>}
+              {heading === 'Administration' && <a href="api/docs">API</a>}
             </div>
           ))}
         </nav>

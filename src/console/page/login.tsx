@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks who looks at the console.
+// The login form, as a page and as a dialog.
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { type Login, logIn } from '../api/admin-api.ts'
@@ -14,21 +14,21 @@ export const LoginPage = ({ onLogin }: LoginProps) => (
   </main>
 )
 
-/** Lies over a page whose login has ended: the page stays as it is. */
+/** Shown over the current page when the login expires, so the page keeps its state. */
 export function LoginDialog({ onLogin }: LoginProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const open = (): void => dialog.current?.showModal()
   useEffect(open, [])
   return (
-    // Nothing can be done without a login: whoever closes the dialog gets it again.
+    // The console is unusable without a login, so closing the dialog reopens it.
     <dialog ref={dialog} class="login" aria-label="Log in again" onClose={open}>
-      <LoginForm notice="The login has ended. Log in again to go on." onLogin={onLogin} />
+      <LoginForm notice="Your login has expired. Log in again to continue." onLogin={onLogin} />
     </dialog>
   )
 }
 
 interface LoginFormProps extends LoginProps {
-  /** Why one has to log in again. */
+  /** Explains why a new login is needed; empty for the first login. */
   readonly notice: string
 }
 
@@ -76,7 +76,7 @@ function LoginForm({ notice, onLogin }: LoginFormProps) {
         Log in
       </button>
       <p class="muted small">
-        The first password of <code>admin</code> is in the file <code>admin-password</code> in the data directory of the node.
+        The initial password of <code>admin</code> is in the file <code>admin-password</code> in the data directory of the node.
       </p>
     </form>
   )

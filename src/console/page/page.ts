@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What every page is given.
+// The props that every page receives.
 import type { AdminApi } from '../api/admin-api.ts'
 import { ROLES, type Role } from '../api/answers.ts'
 import type { Place } from './route.ts'
 
 export interface PageProps {
   readonly api: AdminApi
-  /** Who looks. */
+  /** The logged-in operator. */
   readonly username: string
   readonly role: Role
   readonly place: Place
 }
 
-/** What the role may not do has no button; the API decides all the same. */
+/** Only decides which controls to show; the API enforces permissions. */
 export const may = (role: Role, needed: Role): boolean => ROLES.indexOf(role) >= ROLES.indexOf(needed)

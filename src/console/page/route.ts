@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which part of the console is shown. It stands behind the '#' of the address, so that links, reloads and the way back work, and the node serves one page.
+// Hash-based routing: links, reloads and the back button work although the node serves a single HTML page.
 import { useEffect, useState } from 'preact/hooks'
 
 export interface Place {
@@ -21,7 +21,7 @@ export function readPlace(hash: string): Place {
   }
 }
 
-/** Somebody may have typed it. */
+/** Tolerates malformed escapes in a hand-typed URL. */
 function decoded(segment: string): string {
   try {
     return decodeURIComponent(segment)
@@ -30,7 +30,7 @@ function decoded(segment: string): string {
   }
 }
 
-/** Goes elsewhere without a step in the history: the way back leaves the page, not the last letter of a search. */
+/** Navigates without adding a history entry, so Back leaves the page instead of undoing a keystroke. */
 export function replacePlace(link: string): void {
   history.replaceState(null, '', link)
   dispatchEvent(new HashChangeEvent('hashchange'))

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// What somebody does on a page, and what became of it.
+// Hook that runs a user's actions and tracks the outcome of the latest one.
 import { useState } from 'preact/hooks'
 
 export interface Acting {
-  /** Of the last action, when it went well. */
+  /** The success message of the latest action, or empty. */
   readonly notice: string
   readonly failure: Error | undefined
-  /** Never rejects: the page says what went wrong. */
+  /** Runs an action and records its outcome. Never rejects. */
   readonly act: (action: () => Promise<unknown>, notice: string) => Promise<void>
-  /** Of a form that says itself what went wrong: the form closes, and the page says what went well. */
+  /** For forms, which show their own errors: records only success, and rejects on failure. */
   readonly send: (action: Promise<unknown>, notice: string) => Promise<void>
 }
 
-/** `done` is called after each action, whatever became of it: to show what is so now. */
+/** `done` lets the page reload its data after an action. */
 export function useActing(done: () => void): Acting {
   const [notice, setNotice] = useState('')
   const [failure, setFailure] = useState<Error>()

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Says that a list shows its beginning only.
+// Notice that a list is truncated.
 import type { ListAnswer } from '../api/answers.ts'
 import { formatCount } from './format.ts'
 
-/** Of a list that the API does not give in pages. */
+/** The limit requested for lists that the API does not paginate. */
 export const SHOWN_MAX = 200
 
 export function Beginning({ of }: { readonly of: ListAnswer<unknown> | undefined }) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A button that asks before it acts.
+// A button that asks for confirmation in a dialog.
 import { useRef } from 'preact/hooks'
 
 interface ConfirmedButtonProps {

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// A button that opens a form, and what forms are made of.
+// A button that opens a form in a dialog, and the form field components.
 import type { ComponentChildren, TargetedSubmitEvent } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 
 interface DialogFormProps {
-  /** Of the button, and the heading of the form. */
+  /** Label of the opening button, and the dialog's heading. */
   readonly text: string
-  /** Of the button that sends it. */
+  /** Label of the submit button. */
   readonly send: string
   readonly isMain?: boolean
-  /** For text of many lines. */
+  /** Widens the dialog for multi-line input. */
   readonly isLarge?: boolean
   readonly onSend: (fields: FormData) => Promise<unknown>
   readonly children: ComponentChildren
 }
 
-/** Stays open, and says why, when `onSend` rejects. */
+/** If `onSend` rejects, the dialog stays open and shows the error. */
 export function DialogForm({ text, send, isMain = false, isLarge = false, onSend, children }: DialogFormProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const [isOpen, setOpen] = useState(false)
@@ -83,12 +83,12 @@ export const Field = ({ name, label, note, type = 'text', value, placeholder, is
     <span>{label}</span>
     <input
       name={name}
-      // Each type has attributes of its own; these are common to all.
+      // Preact types the attributes per input type; the ones used here apply to all.
       type={type as 'text'}
       defaultValue={value}
       placeholder={placeholder}
       required={isRequired}
-      // The note is no part of the name.
+      // Keeps the note out of the accessible name.
       aria-label={label}
       aria-describedby={note === undefined ? undefined : `note-${name}`}
       autocapitalize="none"
@@ -103,7 +103,6 @@ interface LongFieldProps extends Omit<FieldProps, 'type'> {
   readonly rows: number
 }
 
-/** For text of several lines. */
 export const LongField = ({ name, label, note, value, placeholder, rows, isRequired = false }: LongFieldProps) => (
   <label class="field">
     <span>{label}</span>
@@ -122,7 +121,7 @@ export const LongField = ({ name, label, note, value, placeholder, rows, isRequi
   </label>
 )
 
-/** Says whose password a form takes, for browsers that keep passwords. */
+/** A hidden user name field that tells password managers which account a password belongs to. */
 export const PasswordOwner = ({ name }: { readonly name: string }) => (
   <input type="text" autocomplete="username" value={name} readOnly hidden />
 )
@@ -137,7 +136,7 @@ interface SelectFieldProps {
 export const SelectField = ({ name, label, options, value }: SelectFieldProps) => (
   <label class="field">
     <span>{label}</span>
-    {/* Else the options would be part of the name. */}
+    {/* aria-label keeps the options out of the accessible name. */}
     <select name={name} aria-label={label}>
       {options.map(([option, text]) => (
         <option key={option} value={option} selected={option === value}>
@@ -155,10 +154,10 @@ export const CheckField = ({ name, label }: { readonly name: string; readonly la
   </label>
 )
 
-/** Trimmed; undefined when nothing was written. */
+/** Returns a field's trimmed value, or undefined if it is blank. */
 export const textIn = (fields: FormData, name: string): string | undefined => String(fields.get(name) ?? '').trim() || undefined
 
-/** Words that are separated by commas; undefined when there are none. */
+/** Splits a comma-separated field; undefined if it has no items. */
 export function wordsIn(fields: FormData, name: string): readonly string[] | undefined {
   const words = String(fields.get(name) ?? '')
     .split(',')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Names and values, one below the other.
+// A list of name-value pairs.
 
 type Fact = readonly [name: string, value: string, note?: string]
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Numbers and times as people read them.
+// Formats numbers, sizes and times for display.
 
 const MINUTE = 60
 const HOUR = 3600
@@ -7,7 +7,7 @@ const DAY = 86_400
 
 export const formatCount = (count: number): string => count.toLocaleString('en')
 
-/** Of something by the second: one decimal place while it is small. */
+/** Rates below 10 get one decimal place. */
 export const formatRate = (rate: number): string => (rate > 0 && rate < 10 ? rate.toFixed(1) : Math.round(rate).toLocaleString('en'))
 
 export function formatBytes(bytes: number): string {
@@ -17,7 +17,7 @@ export function formatBytes(bytes: number): string {
   return `${power === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${units[power]}`
 }
 
-/** '3 d 4 h': its two largest units. */
+/** Uses at most two units, as in '3 d 4 h'. */
 export function formatDuration(seconds: number): string {
   const whole = Math.max(0, Math.floor(seconds))
   if (whole < MINUTE) return `${whole} s`
@@ -26,18 +26,18 @@ export function formatDuration(seconds: number): string {
   return `${Math.floor(whole / DAY)} d ${Math.floor((whole % DAY) / HOUR)} h`
 }
 
-/** Since a time as the API writes it. */
+/** Time elapsed since an RFC 3339 timestamp. */
 export const formatSince = (time: string): string => formatDuration((Date.now() - Date.parse(time)) / 1000)
 
 export const formatUntil = (time: string): string => formatDuration((Date.parse(time) - Date.now()) / 1000)
 
 export const formatTime = (time: string): string => new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })
 
-/** Counting stops somewhere. */
+/** The broker caps its counting; `isMore` marks a lower bound. */
 export const formatWaiting = ({ messages, isMore }: { readonly messages: number; readonly isMore: boolean }): string =>
   `${isMore ? 'more than ' : ''}${formatCount(messages)}`
 
-/** Of a list that grows while somebody reads it: '09:30:12.345'. */
+/** Local time of day with milliseconds, as in '09:30:12.345'. */
 export const formatClock = (time: string): string => {
   const date = new Date(time)
   const part = (value: number, digits = 2): string => String(value).padStart(digits, '0')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A long list as a page shows it: failures, what is missing, the entries, and the way to the next page.
+// A paginated table with its loading, empty and error states.
 import type { PageAnswer } from '../api/answers.ts'
 import type { Polled } from '../api/polled.ts'
 import { linkTo } from '../page/route.ts'
@@ -12,9 +12,9 @@ interface ListProps<T> {
   readonly page: Polled<PageAnswer<T>>
   readonly keyOf: (entry: T) => string | number
   readonly columns: readonly Column<T>[]
-  /** Said when there are none. */
+  /** Text shown when the list is empty. */
   readonly empty: string
-  /** Where the list is. */
+  /** The list's console path, used in pager links. */
   readonly path: readonly string[]
   readonly place: URLSearchParams
   readonly isMarked?: (entry: T) => boolean
@@ -41,7 +41,7 @@ interface PagerProps {
   readonly next: string | undefined
 }
 
-/** The address holds the way that led here, since the API only knows the next page. */
+/** The API only pages forward, so the URL keeps the cursors of all previous pages. */
 function Pager({ path, place, next }: PagerProps) {
   const cursors = place.getAll('after')
   if (cursors.length === 0 && next === undefined) return null

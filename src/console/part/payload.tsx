@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A payload as text, whatever it is: people look at all kinds.
+// Renders message payloads as text, JSON, hex or base64.
 
 import type { Payload } from '../api/answers.ts'
 import { indented } from '../api/exact-json.ts'
@@ -12,7 +12,7 @@ export const PAYLOAD_FORMS = [
   ['base64', 'In base64'],
 ] as const
 
-/** In one line, for a list. */
+/** A truncated single-line preview. */
 export const PayloadLine = ({ of }: { readonly of: Payload }) => (
   <code class="payload">
     {of.payloadBytes === 0 ? <i class="muted">empty</i> : textOf(of, false).slice(0, 300)}
@@ -20,7 +20,7 @@ export const PayloadLine = ({ of }: { readonly of: Payload }) => (
   </code>
 )
 
-/** Whole. */
+/** The full payload, with its size and encoding. */
 export function PayloadBlock({ of }: { readonly of: Payload }) {
   const text = textOf(of, true)
   return (
@@ -41,7 +41,7 @@ function textOf({ payload, payloadEncoding }: Payload, isWhole: boolean): string
 
 const BYTES_A_LINE = 16
 
-/** 16 bytes a line, with their place before and what they are as ASCII behind. */
+/** Formats a hex dump: offset, 16 bytes and their ASCII on each line. */
 function hexLines(hex: string): string {
   const lines: string[] = []
   for (let at = 0; at < hex.length; at += BYTES_A_LINE * 2) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rates of the last minutes as lines, the newest at the right. Whoever points at a moment reads its values.
+// Line chart of recent rates, newest on the right. Hovering shows the values of a sample.
 import type { TargetedPointerEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { formatDuration } from './format.ts'
@@ -11,20 +11,20 @@ interface Line {
 
 const WIDTH = 600
 const HEIGHT = 120
-/** At first the lines would be a dot at the right end. */
+/** Minimum span of the time axis, in samples. */
 const VALUES_MIN = 31
 
 interface RateChartProps {
   readonly lines: readonly Line[]
-  /** Between two values. */
+  /** The sampling interval. */
   readonly everyMs: number
   readonly format: (rate: number) => string
-  /** 1024 for bytes: the scale has round values. */
+  /** Factor between unit prefixes: 1024 for bytes, so that axis labels are round. */
   readonly thousand?: number
 }
 
 export function RateChart({ lines, everyMs, format, thousand = 1000 }: RateChartProps) {
-  /** Values before the newest one. */
+  /** The hovered sample, counted back from the newest. */
   const [pointed, setPointed] = useState<number>()
   const steps = Math.max(VALUES_MIN, ...lines.map(({ values }) => values.length)) - 1
   const top = roundUp(Math.max(thousand === 1000 ? 1 : thousand, ...lines.flatMap(({ values }) => values)), thousand)
@@ -78,7 +78,7 @@ export function RateChart({ lines, everyMs, format, thousand = 1000 }: RateChart
   )
 }
 
-/** To 1, 2 or 5 times a power of ten, below the next thousand: the scale stays while values move a little. */
+/** Rounds up to 1, 2 or 5 times a power of ten within the unit, which keeps the axis stable under small changes. */
 function roundUp(value: number, thousand: number): number {
   const unit = thousand ** Math.floor(Math.log(value) / Math.log(thousand))
   const power = 10 ** Math.floor(Math.log10(value / unit))

@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// The search above a list. What is searched for stands in the address.
+// The search bar above a list. Its state lives in the URL.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { linkTo, replacePlace } from '../page/route.ts'
 
-/** Longer than between two letters. */
 const TYPING_MS = 250
 
 interface SearchProps {
   readonly path: readonly string[]
   readonly place: URLSearchParams
-  /** What can be searched by: name in the address, and text. The first goes without saying. */
+  /** The searchable fields, as URL value and label. The first is the default. */
   readonly by: readonly (readonly [name: string, text: string])[]
   readonly placeholder?: string
   readonly children?: ComponentChildren
 }
 
-/** The value of the search by this name; undefined when something else is searched for. */
+/** Returns the search text if `name` is the selected field. `isFirst` marks the default field. */
 export const searched = (place: URLSearchParams, name: string, isFirst = false): string | undefined =>
   (place.get('by') ?? (isFirst ? name : '')) === name ? (place.get('text') ?? undefined) : undefined
 
@@ -37,7 +36,7 @@ export function Search({ path, place, by, placeholder = 'Press / to search', chi
   }, [])
   const text = place.get('text') ?? ''
   useEffect(() => {
-    // Somebody has followed a link to the list: what was typed before does not count any more.
+    // After navigation, the URL replaces whatever was typed earlier.
     if (field.current !== null && field.current !== document.activeElement) field.current.value = text
   }, [text])
   const first = by[0]?.[0] ?? ''
@@ -84,11 +83,11 @@ interface ChoiceProps {
   readonly place: URLSearchParams
   readonly name: string
   readonly label: string
-  /** Value in the address, and text. The first is that of an address without one. */
+  /** URL value and label of each option. The first is the default. */
   readonly options: readonly (readonly [value: string, text: string])[]
 }
 
-/** A choice beside the search, which stands in the address too. */
+/** A dropdown filter bound to a URL parameter. */
 export const Choice = ({ path, place, name, label, options }: ChoiceProps) => (
   <select
     aria-label={label}

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// A table of entries that all have the same columns.
+// A responsive table built from column definitions.
 import type { ComponentChildren } from 'preact'
 
 export interface Column<T> {
   readonly title: string
-  /** 'name' takes the room that the others leave, and is cut where it is longer; 'text' breaks its lines, and on a narrow screen each entry is a block. */
+  /** 'name' fills the remaining width and truncates. 'text' wraps, and turns rows into cards on narrow screens. */
   readonly kind?: 'name' | 'number' | 'text'
-  /** There is no room for it on a narrow screen. */
+  /** The column is hidden on narrow screens. */
   readonly isWide?: boolean
   readonly show: (entry: T) => ComponentChildren
 }
 
 interface TableProps<T> {
-  /** What the entries are, for those who do not see the heading above. */
+  /** The table's accessible name. */
   readonly label: string
   readonly entries: readonly T[]
   readonly keyOf: (entry: T) => string | number
   readonly columns: readonly Column<T>[]
-  /** Of entries that need a look. */
+  /** Selects the rows to highlight. */
   readonly isMarked?: (entry: T) => boolean
 }
 

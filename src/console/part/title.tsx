@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The head of a page: where it is, what it shows, and what can be done there.
+// Page header components: title, tabs and the result of the latest action.
 import type { ComponentChildren } from 'preact'
 import { linkTo } from '../page/route.ts'
 import type { Acting } from './act.ts'
@@ -8,7 +8,7 @@ import { Failure } from './failure.tsx'
 interface TitleProps {
   readonly text: string
   readonly note?: ComponentChildren
-  /** Buttons. */
+  /** Action buttons. */
   readonly children?: ComponentChildren
 }
 
@@ -22,17 +22,17 @@ export const Title = ({ text, note, children }: TitleProps) => (
 
 interface TabsProps {
   readonly section: string
-  /** On a page about one thing: its name. */
+  /** The resource's name, on a detail page. */
   readonly name?: string
   readonly place: URLSearchParams
   readonly tabs: readonly (readonly [name: string, text: string])[]
 }
 
-/** The part of a section that the address names; the first goes without saying. */
+/** Returns the tab selected in the URL, by default the first. */
 export const tabIn = (place: URLSearchParams, tabs: TabsProps['tabs']): string => place.get('show') ?? tabs[0]?.[0] ?? ''
 
 export const Tabs = ({ section, name: thing, place, tabs }: TabsProps) => (
-  <nav class="tabs" aria-label="Parts">
+  <nav class="tabs" aria-label="Tabs">
     {tabs.map(([name, text], at) => (
       <a
         key={name}
@@ -45,7 +45,7 @@ export const Tabs = ({ section, name: thing, place, tabs }: TabsProps) => (
   </nav>
 )
 
-/** What became of the last action. */
+/** Shows the success message or error of the latest action. */
 export const Outcome = ({ of: { notice, failure } }: { readonly of: Acting }) => (
   <>
     <div role="status">{notice !== '' && <p class="notice good">{notice}</p>}</div>

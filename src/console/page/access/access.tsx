@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who may connect by MQTT, and what they may do there.
+// The Access page, with tabs for client users, ACL rules and bans.
 import { Tabs, Title, tabIn } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
 import { Bans } from './bans.tsx'
@@ -8,7 +8,7 @@ import { Users } from './users.tsx'
 
 const TABS = [
   ['users', 'Users'],
-  ['rules', 'Rules'],
+  ['rules', 'ACL rules'],
   ['bans', 'Bans'],
 ] as const
 
@@ -17,7 +17,7 @@ export function AccessPage(props: PageProps) {
   const tab = tabIn(query, TABS)
   return (
     <>
-      <Title text="Access" note="Who may connect by MQTT, and what they may do" />
+      <Title text="Access" note="Client authentication and authorization" />
       <Tabs section="access" place={query} tabs={TABS} />
       {tab === 'rules' ? <Rules {...props} /> : tab === 'bans' ? <Bans {...props} /> : <Users {...props} />}
     </>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients that are kept out.
+// Lists, creates and lifts client bans.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { Ban, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -31,23 +31,23 @@ export function Bans({ api, role }: PageProps) {
       reason: textIn(fields, 'reason') ?? '',
       ...(until !== undefined && { until: new Date(until).toISOString() }),
     }
-    return acting.send(api.send('POST', '/bans', ban), `${ban.value} is kept out.`)
+    return acting.send(api.send('POST', '/bans', ban), `${ban.value} is banned.`)
   }
   const columns: readonly Column<Ban>[] = [
-    { title: 'Who', kind: 'name', show: ({ value }) => value },
-    { title: 'By', show: ({ kind }) => KINDS.find(([name]) => name === kind)?.[1] },
-    { title: 'Until', show: ({ until }) => (until === undefined ? 'for good' : formatTime(until)) },
+    { title: 'Value', kind: 'name', show: ({ value }) => value },
+    { title: 'Type', show: ({ kind }) => KINDS.find(([name]) => name === kind)?.[1] },
+    { title: 'Until', show: ({ until }) => (until === undefined ? 'permanent' : formatTime(until)) },
     { title: 'Reason', kind: 'text', isWide: true, show: ({ reason }) => reason },
-    { title: 'Made by', isWide: true, show: ({ by }) => by },
+    { title: 'Created by', isWide: true, show: ({ by }) => by },
     ...(isOperator
       ? [
           {
             title: '',
             show: ({ kind, value }: Ban) => (
               <ConfirmedButton
-                text="End"
-                question={`Let ${value} in again?`}
-                explanation="It can connect at once."
+                text="Unban"
+                question={`Unban ${value}?`}
+                explanation="Matching clients can connect again immediately."
                 onConfirmed={() => void acting.act(() => api.remove(`/bans/${kind}/${segmentOf(value)}`), `${value} may connect again.`)}
               />
             ),
@@ -59,13 +59,13 @@ export function Bans({ api, role }: PageProps) {
     <>
       {isOperator && (
         <div class="line">
-          <DialogForm text="Keep out" send="Keep out" isMain onSend={create}>
-            <SelectField name="kind" label="By" options={KINDS} />
-            <Field name="value" label="Who" isRequired />
+          <DialogForm text="Add ban" send="Ban" isMain onSend={create}>
+            <SelectField name="kind" label="Type" options={KINDS} />
+            <Field name="value" label="Value" isRequired />
             <Field name="reason" label="Reason" />
-            <Field name="until" label="Until" type="datetime-local" note="Left empty: for good" />
+            <Field name="until" label="Until" type="datetime-local" note="Leave empty for a permanent ban" />
           </DialogForm>
-          <span class="muted">Those that are connected are disconnected.</span>
+          <span class="muted">A ban also disconnects matching clients.</span>
         </div>
       )}
       <Outcome of={acting} />
@@ -74,7 +74,7 @@ export function Bans({ api, role }: PageProps) {
         <Table label="Bans" entries={bans.value.data} keyOf={({ kind, value }) => `${kind} ${value}`} columns={columns} />
       )}
       <Beginning of={bans.value} />
-      {bans.value?.data.length === 0 && <p class="empty">Nobody is kept out.</p>}
+      {bans.value?.data.length === 0 && <p class="empty">There are no bans.</p>}
     </>
   )
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the absence of users means, which depends on the addresses that the brokers listen on.
+// Empty state of the user list. Warns if a client listener is reachable from other machines.
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { ListAnswer, MemberAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Access rules, in the order in which they are looked at.
+// Lists ACL rules in evaluation order, and lets admins edit them.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, Rule } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -28,14 +28,14 @@ export function Rules({ api, role }: PageProps) {
       clientIds: wordsIn(fields, 'clientIds'),
       ip: wordsIn(fields, 'ip'),
     }
-    return acting.send(api.send('PUT', `/rules/${segmentOf(name)}`, rule), `Rule ${name} is in force.`)
+    return acting.send(api.send('PUT', `/rules/${segmentOf(name)}`, rule), `Rule ${name} was saved.`)
   }
   const columns: readonly Column<Rule & { readonly at: number }>[] = [
-    { title: 'Rule', show: ({ name }) => name ?? <span class="muted">of the file</span> },
+    { title: 'Rule', show: ({ name }) => name ?? <span class="muted">configuration file</span> },
     { title: 'Order', kind: 'number', isWide: true, show: ({ order }) => order ?? '' },
-    { title: 'Does', show: ({ permission }) => <b class={permission === 'deny' ? 'bad' : 'good'}>{permission}</b> },
-    { title: 'What', kind: 'text', show: ({ action, topics }) => whatText(action, topics) },
-    { title: 'Whom', kind: 'text', show: (rule) => whomText(rule) },
+    { title: 'Permission', show: ({ permission }) => <b class={permission === 'deny' ? 'bad' : 'good'}>{permission}</b> },
+    { title: 'Action', kind: 'text', show: ({ action, topics }) => whatText(action, topics) },
+    { title: 'Applies to', kind: 'text', show: (rule) => whomText(rule) },
     ...(isAdmin
       ? [
           {
@@ -45,8 +45,8 @@ export function Rules({ api, role }: PageProps) {
                 <ConfirmedButton
                   text="Delete"
                   question={`Delete the rule ${name}?`}
-                  explanation="Connected clients follow at once. Those with a subscription that is no longer allowed are disconnected."
-                  onConfirmed={() => void acting.act(() => api.remove(`/rules/${segmentOf(name)}`), `Rule ${name} is deleted.`)}
+                  explanation="This takes effect immediately. Clients with a subscription that is no longer allowed are disconnected."
+                  onConfirmed={() => void acting.act(() => api.remove(`/rules/${segmentOf(name)}`), `Rule ${name} was deleted.`)}
                 />
               ),
           },
@@ -57,7 +57,7 @@ export function Rules({ api, role }: PageProps) {
     <>
       <div class="line">
         {isAdmin && <RuleForm onSend={set} />}
-        <span class="muted">The first that matches decides.</span>
+        <span class="muted">The first matching rule applies.</span>
       </div>
       <Outcome of={acting} />
       <Failure of={rules.failure} />
@@ -65,7 +65,7 @@ export function Rules({ api, role }: PageProps) {
       <Beginning of={rules.value} />
       {rules.value && all.length === 0 && (
         <p class="empty">
-          There are no rules: <code>security.acl_default</code> holds for everything.
+          There are no rules: <code>security.acl_default</code> applies to all requests.
         </p>
       )}
     </>
@@ -73,19 +73,19 @@ export function Rules({ api, role }: PageProps) {
 }
 
 const RuleForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<unknown> }) => (
-  <DialogForm text="Set a rule" send="Set" isMain onSend={onSend}>
-    <Field name="name" label="Name" isRequired note="One that exists is changed" />
+  <DialogForm text="Add rule" send="Save" isMain onSend={onSend}>
+    <Field name="name" label="Name" isRequired note="Replaces an existing rule with this name" />
     <SelectField
       name="permission"
-      label="It"
+      label="Permission"
       options={[
-        ['allow', 'allows'],
-        ['deny', 'denies'],
+        ['allow', 'allow'],
+        ['deny', 'deny'],
       ]}
     />
     <SelectField
       name="action"
-      label="To"
+      label="Action"
       options={[
         ['all', 'publish and subscribe'],
         ['publish', 'publish'],
@@ -101,7 +101,7 @@ const RuleForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<u
     <Field name="users" label="Only these users" placeholder="all" />
     <Field name="clientIds" label="Only these client ids" placeholder="all" />
     <Field name="ip" label="Only from these addresses" placeholder="all, or 192.0.2.0/24" />
-    <Field name="order" label="Order" type="number" value="0" note="Lower ones are looked at first" />
+    <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />
   </DialogForm>
 )
 
@@ -119,5 +119,5 @@ function whomText({ users, clientIds, ip, qos, retain }: Rule): string {
     qos && `at QoS ${qos.join(', ')}`,
     retain !== undefined && (retain ? 'retained' : 'not retained'),
   ].filter((condition) => typeof condition === 'string')
-  return conditions.length === 0 ? 'everybody' : conditions.join('; ')
+  return conditions.length === 0 ? 'all clients' : conditions.join('; ')
 }

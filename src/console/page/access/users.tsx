@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users of MQTT.
+// Lists and edits the users that clients authenticate as.
 import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, User } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -28,12 +28,12 @@ export function Users({ api, role, place: { query } }: PageProps) {
       superuser: fields.has('superuser'),
       ...(fields.has('anonymous') && { allowAnonymous: fields.get('anonymous') === 'allow' }),
     }
-    return acting.send(api.send('POST', '/users', user), `${user.username} is created.`)
+    return acting.send(api.send('POST', '/users', user), `${user.username} was created.`)
   }
   const columns: readonly Column<User>[] = [
     { title: 'User', kind: 'text', show: ({ username }) => username },
-    { title: 'Rights', show: ({ superuser }) => (superuser ? <b>superuser</b> : 'rules concern it') },
-    { title: 'Kept in', isWide: true, show: ({ source }) => (source === 'file' ? 'the configuration file' : 'the cluster') },
+    { title: 'Permissions', show: ({ superuser }) => (superuser ? <b>superuser</b> : 'per ACL rules') },
+    { title: 'Source', isWide: true, show: ({ source }) => (source === 'file' ? 'configuration file' : 'cluster') },
     {
       title: '',
       show: ({ username, source }) => isAdmin && source === 'cluster' && <UserActions api={api} acting={acting} username={username} />,
@@ -50,7 +50,7 @@ export function Users({ api, role, place: { query } }: PageProps) {
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
       )}
       <Beginning of={users.value} />
-      {users.value && found.length === 0 && <p class="empty">{username === undefined ? <NoUsers api={api} /> : 'No user fits.'}</p>}
+      {users.value && found.length === 0 && <p class="empty">{username === undefined ? <NoUsers api={api} /> : 'No matching users.'}</p>}
     </>
   )
 }
@@ -69,24 +69,24 @@ const UserActions = ({ api, acting, username }: UserActionsProps) => (
       onSend={(fields) =>
         acting.send(
           api.send('PUT', `/users/${segmentOf(username)}`, { password: fields.get('password') }),
-          `The password of ${username} is changed.`,
+          `The password of ${username} was changed.`,
         )
       }
     >
       <PasswordOwner name={username} />
-      <Field name="password" label={`New password of ${username}`} type="password" isRequired note="Its clients are disconnected" />
+      <Field name="password" label={`New password of ${username}`} type="password" isRequired note="Clients of this user will be disconnected" />
     </DialogForm>
     <ConfirmedButton
       text="Delete"
       question={`Delete the user ${username}?`}
-      explanation="Its clients are disconnected."
-      onConfirmed={() => void acting.act(() => api.remove(`/users/${segmentOf(username)}`), `${username} is deleted.`)}
+      explanation="Clients of this user will be disconnected."
+      onConfirmed={() => void acting.act(() => api.remove(`/users/${segmentOf(username)}`), `${username} was deleted.`)}
     />
   </span>
 )
 
 interface UserFormProps {
-  /** From now on names and passwords are checked. */
+  /** Creating the first user turns authentication on, so the form also asks about anonymous clients. */
   readonly isFirst: boolean
   readonly onSend: (fields: FormData) => Promise<unknown>
 }
@@ -95,14 +95,14 @@ const UserForm = ({ isFirst, onSend }: UserFormProps) => (
   <DialogForm text="Create user" send="Create" isMain onSend={onSend}>
     <Field name="username" label="User name" isRequired />
     <Field name="password" label="Password" type="password" isRequired />
-    <CheckField name="superuser" label="Superuser: no rule concerns it" />
+    <CheckField name="superuser" label="Superuser (bypasses ACL rules)" />
     {isFirst && (
       <SelectField
         name="anonymous"
-        label="This is the first user. What becomes of clients without a user name?"
+        label="This is the first user. Allow anonymous clients?"
         options={[
-          ['allow', 'They are let in, as before'],
-          ['refuse', 'They are refused, and disconnected'],
+          ['allow', 'Keep allowing them'],
+          ['refuse', 'Reject and disconnect them'],
         ]}
       />
     )}

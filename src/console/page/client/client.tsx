@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One client: its connection, its session, what waits for it, and the way to end either.
+// Detail page of an MQTT client: connection, session and subscriptions, with actions to disconnect it or end its session.
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
@@ -16,7 +16,7 @@ import { linkTo } from '../route.ts'
 import { Findings } from './findings.tsx'
 import { optionsOf } from './subscriptions.tsx'
 
-/** Sessions without an end have this expiry (MQTT 5.0, 3.1.2.11.2). */
+/** The Session Expiry Interval of a session that never expires (MQTT 5.0, 3.1.2.11.2). */
 const EXPIRY_NEVER = 0xffffffff
 
 export function ClientPage({ api, name: clientId, role }: PageProps & { readonly name: string }) {
@@ -55,11 +55,11 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
                 question={`Disconnect ${clientId}?`}
                 explanation={
                   isKept
-                    ? 'Its session stays, with its subscriptions and the messages that wait for it.'
+                    ? 'Its persistent session is kept, including subscriptions and queued messages.'
                     : 'Its session ends with the connection.'
                 }
                 onConfirmed={() =>
-                  void acting.act(() => api.remove(`/clients/${name}`), 'Disconnected. Most clients connect again by themselves.')
+                  void acting.act(() => api.remove(`/clients/${name}`), 'Disconnected. Most clients reconnect automatically.')
                 }
               />
             )}
@@ -67,8 +67,8 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
               <ConfirmedButton
                 text="End session"
                 question={`End the session of ${clientId}?`}
-                explanation="Its subscriptions end, and the messages that wait for it are gone."
-                onConfirmed={() => void acting.act(() => api.remove(`/sessions/${name}`), 'The session is ended.')}
+                explanation="Its subscriptions and queued messages will be discarded."
+                onConfirmed={() => void acting.act(() => api.remove(`/sessions/${name}`), 'The session was ended.')}
               />
             )}
           </div>
@@ -103,29 +103,29 @@ const Connection = ({ client }: { readonly client: Client }) => (
         ['Keep alive', client.keepAlive === 0 ? 'none' : formatDuration(client.keepAlive)],
         ['Messages in', formatCount(client.messages.received), flowText(client, 'received')],
         ['Messages out', formatCount(client.messages.sent), flowText(client, 'sent')],
-        ['Not acknowledged', formatCount(client.inFlight.out), 'by the client'],
-        ['Session kept for', expiryText(client.sessionExpiry)],
+        ['Unacknowledged', formatCount(client.inFlight.out), 'by the client'],
+        ['Session expiry', expiryText(client.sessionExpiry)],
       ]}
     />
   </section>
 )
 
 const flowText = ({ messages, bytes }: Client, way: 'sent' | 'received'): string =>
-  `in all, ${formatRate(messages[`${way}Rate`])}/s now; ${formatBytes(bytes[way])}`
+  `in total, ${formatRate(messages[`${way}Rate`])}/s now; ${formatBytes(bytes[way])}`
 
 const expiryText = (seconds: number): string =>
-  seconds === 0 ? 'this connection' : seconds === EXPIRY_NEVER ? 'ever' : formatDuration(seconds)
+  seconds === 0 ? 'on disconnect' : seconds === EXPIRY_NEVER ? 'never' : formatDuration(seconds)
 
 const Session = ({ session }: { readonly session: SessionDetail }) => (
   <section class="panel">
     <h2>Session</h2>
     <Facts
       rows={[
-        ...(session.disconnectedAt === undefined ? [] : [['Away for', formatSince(session.disconnectedAt)] as const]),
-        ...(session.expiresAt === undefined ? [] : [['Ends', formatTime(session.expiresAt)] as const]),
-        // What waits for a session that ends with its connection is not counted.
-        ...(session.expiry === 0 ? [] : [['Messages waiting', formatWaiting(session.waiting), 'of QoS 1 and 2'] as const]),
-        ['Will', session.hasWill ? 'yes' : 'no'],
+        ...(session.disconnectedAt === undefined ? [] : [['Offline for', formatSince(session.disconnectedAt)] as const]),
+        ...(session.expiresAt === undefined ? [] : [['Expires', formatTime(session.expiresAt)] as const]),
+        // The backlog is only counted for persistent sessions.
+        ...(session.expiry === 0 ? [] : [['Backlog', formatWaiting(session.waiting), 'QoS 1 and 2 messages'] as const]),
+        ['Will message', session.hasWill ? 'yes' : 'no'],
       ]}
     />
   </section>
@@ -145,12 +145,12 @@ const Subscriptions = ({ page }: { readonly page: PageAnswer<Subscription> }) =>
         </li>
       ))}
       {page.data.length === 0 && <li class="muted">None.</li>}
-      {page.meta.next !== undefined && <li class="muted">These are the first {page.data.length}.</li>}
+      {page.meta.next !== undefined && <li class="muted">Showing the first {page.data.length}.</li>}
     </ul>
   </section>
 )
 
-/** The same question as on the page of its own, for this client. */
+/** The delivery diagnosis form, with the client id fixed. */
 function Question({ api, clientId }: Pick<PageProps, 'api'> & { readonly clientId: string }) {
   const [topic, setTopic] = useState('')
   const ask = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
@@ -161,11 +161,11 @@ function Question({ api, clientId }: Pick<PageProps, 'api'> & { readonly clientI
     <>
       <form class="panel question" onSubmit={ask}>
         <label class="field">
-          <span>Why does it get no messages of this topic?</span>
+          <span>Why does this client receive no messages on this topic?</span>
           <input name="topic" placeholder="plant/line1" required autocapitalize="none" autocomplete="off" spellcheck={false} />
         </label>
         <button type="submit" class="main">
-          Find out
+          Diagnose
         </button>
       </form>
       {topic !== '' && <Findings key={topic} api={api} clientId={clientId} topic={topic} />}

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers the question that brings most people here: why does this client get no messages of this topic?
+// The delivery diagnosis page: explains why a client receives no messages on a topic.
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
@@ -15,18 +15,18 @@ export function DiagnosisPage({ api, place: { query }, role }: PageProps) {
   const topic = query.get('topic') ?? ''
   return (
     <>
-      <Title text="Why no messages?" note="Find out why a client gets no messages of a topic" />
+      <Title text="Why no messages?" note="Diagnose why a client receives no messages on a topic" />
       <Question key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
       {clientId !== '' && topic !== '' && (
         <>
           <Findings key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
           <p class="muted">
-            Look further: <a href={linkTo(['clients', clientId])}>the client</a>,{' '}
-            <a href={linkTo(['topics', topic])}>messages of the topic</a>,{' '}
-            <a href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>who else gets them</a>
+            See also: <a href={linkTo(['clients', clientId])}>the client</a>,{' '}
+            <a href={linkTo(['topics', topic])}>messages on the topic</a>,{' '}
+            <a href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>other subscribers</a>
             {may(role, 'operator') && (
               <>
-                , <a href={linkTo(['trace'], new URLSearchParams({ clientId }))}>packets of the client as they come and go</a>
+                , <a href={linkTo(['trace'], new URLSearchParams({ clientId }))}>a live packet trace</a>
               </>
             )}
             .
@@ -54,7 +54,7 @@ function Question({ api, clientId, topic }: QuestionProps) {
   const ask = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
-    // As it was written: a blank at the end may be what is wrong.
+    // The client id is not trimmed: trailing whitespace may be the cause.
     const asked = { client: String(fields.get('client')), topic: textIn(fields, 'topic') ?? '' }
     location.hash = linkTo(['diagnosis'], new URLSearchParams(asked))
   }
@@ -91,7 +91,7 @@ function Question({ api, clientId, topic }: QuestionProps) {
         />
       </label>
       <button type="submit" class="main">
-        Find out
+        Diagnose
       </button>
     </form>
   )

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why a client gets no messages of a topic: what the broker has found, the causes first.
+// Runs a delivery diagnosis and lists the broker's findings, causes first.
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
 import type { Diagnosis, Finding } from '../../api/answers.ts'
@@ -13,7 +13,7 @@ interface FindingsProps {
   readonly topic: string
 }
 
-/** Devices that measure now and then have something to say in this time. */
+/** Long enough to observe devices that publish only occasionally. */
 const LONG_SECONDS = 15
 
 export function Findings({ api, clientId, topic }: FindingsProps) {
@@ -57,7 +57,7 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
           Listen for {LONG_SECONDS} seconds
         </button>
         <button type="button" disabled={isBusy} onClick={() => askFor(1)}>
-          Look again
+          Check again
         </button>
       </div>
     </section>
@@ -65,10 +65,10 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
 }
 
 function headingOf(diagnosis: Diagnosis | undefined): string {
-  if (diagnosis === undefined) return 'No answer'
+  if (diagnosis === undefined) return 'No response'
   const causes = diagnosis.data.filter(({ kind }) => kind === 'cause').length
-  if (causes === 0) return 'Nothing keeps the messages away'
-  return causes === 1 ? 'This keeps the messages away' : `These ${causes} things keep the messages away`
+  if (causes === 0) return 'Nothing is blocking delivery'
+  return causes === 1 ? '1 problem is blocking delivery' : `${causes} problems are blocking delivery`
 }
 
 const SIGNS = { cause: ['bad', '✕', 'Cause'], hint: ['warn', '!', 'Hint'], good: ['good', '✓', 'Good'] } as const

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions, first of all those whose client is away.
+// Lists MQTT sessions, by default only the offline ones.
 import type { Session } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
 import { formatSince, formatTime } from '../../part/format.ts'
@@ -22,15 +22,15 @@ const COLUMNS: readonly Column<Session>[] = [
     ),
   },
   {
-    title: 'Away for',
+    title: 'Offline for',
     show: ({ disconnectedAt }) => (disconnectedAt === undefined ? <span class="good">connected</span> : formatSince(disconnectedAt)),
   },
   {
-    title: 'Ends',
+    title: 'Expires',
     show: ({ expiresAt, connected, expiry }) =>
-      expiresAt !== undefined ? formatTime(expiresAt) : connected && expiry === 0 ? 'with the connection' : connected ? '' : 'never',
+      expiresAt !== undefined ? formatTime(expiresAt) : connected && expiry === 0 ? 'on disconnect' : connected ? '' : 'never',
   },
-  { title: 'Will', isWide: true, show: ({ hasWill }) => (hasWill ? 'yes' : '') },
+  { title: 'Will message', isWide: true, show: ({ hasWill }) => (hasWill ? 'yes' : '') },
   { title: 'Node', kind: 'number', isWide: true, show: ({ node }) => node ?? '' },
 ]
 
@@ -39,7 +39,7 @@ export function SessionsPage({ api, place: { query } }: PageProps) {
   const page = useListed<Session>(api, '/sessions', filter, query)
   return (
     <>
-      <Title text="Sessions" note="They keep subscriptions and messages while their clients are away" />
+      <Title text="Sessions" note="Persistent sessions keep subscriptions and messages while clients are offline" />
       <Search path={PATH} place={query} by={[['clientId', 'Client id contains']]}>
         <Choice
           path={PATH}
@@ -47,7 +47,7 @@ export function SessionsPage({ api, place: { query } }: PageProps) {
           name="of"
           label="Which sessions"
           options={[
-            ['away', 'Clients that are away'],
+            ['away', 'Offline'],
             ['all', 'All'],
           ]}
         />
@@ -57,7 +57,7 @@ export function SessionsPage({ api, place: { query } }: PageProps) {
         page={page}
         keyOf={({ clientId }) => clientId}
         columns={COLUMNS}
-        empty={query.get('of') === 'all' ? 'There is no session.' : 'No session waits for its client.'}
+        empty={query.get('of') === 'all' ? 'There are no sessions.' : 'There are no offline sessions.'}
         path={PATH}
         place={query}
       />

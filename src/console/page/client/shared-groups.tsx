@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shared groups, and whether their members keep up.
+// Lists shared subscriptions with their members and backlog.
 import type { SharedGroup } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
 import { formatCount, formatWaiting } from '../../part/format.ts'
@@ -19,13 +19,13 @@ const COLUMNS: readonly Column<SharedGroup>[] = [
     show: ({ name, members: { connected, away } }) => (
       <a href={linkTo(['subscriptions'], new URLSearchParams({ by: 'filter', text: name }))}>
         {formatCount(connected)}
-        {away > 0 && ` and ${formatCount(away)} away`}
+        {away > 0 && ` and ${formatCount(away)} offline`}
       </a>
     ),
   },
   { title: 'Unacknowledged', kind: 'number', isWide: true, show: ({ inFlight }) => formatCount(inFlight) },
   {
-    title: 'Waiting',
+    title: 'Backlog',
     kind: 'number',
     show: ({ waiting }) => <span class={waiting.messages > 0 ? 'warn' : ''}>{formatWaiting(waiting)}</span>,
   },
@@ -35,13 +35,13 @@ export function SharedGroupsPage({ api, place: { query } }: PageProps) {
   const page = useListed<SharedGroup>(api, '/shared-groups', {}, query)
   return (
     <>
-      <Title text="Shared groups" note="Each message goes to one member. What waits was given to none yet" />
+      <Title text="Shared subscriptions" note="Each message goes to one member. The backlog has not been dispatched yet" />
       <List
-        label="Shared groups"
+        label="Shared subscriptions"
         page={page}
         keyOf={({ name }) => name}
         columns={COLUMNS}
-        empty="Nobody has subscribed to $share/GROUP/FILTER."
+        empty="No client has subscribed to $share/GROUP/FILTER."
         path={PATH}
         place={query}
       />

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who has subscribed to what, and who gets the messages of a topic.
+// Lists subscriptions, searchable by client, filter or matching topic.
 import type { Subscription } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
 import { List } from '../../part/list.tsx'
@@ -23,7 +23,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
   },
   { title: 'QoS', kind: 'number', show: ({ qos }) => qos },
   { title: 'Options', isWide: true, show: (subscription) => optionsOf(subscription) },
-  { title: 'Client', isWide: true, show: ({ node }) => (node === undefined ? <span class="muted">away</span> : `node ${node}`) },
+  { title: 'Client', isWide: true, show: ({ node }) => (node === undefined ? <span class="muted">offline</span> : `node ${node}`) },
 ]
 
 export function optionsOf({ shareGroup, noLocal, retainAsPublished, exclusive, replay }: Subscription): string {
@@ -32,7 +32,7 @@ export function optionsOf({ shareGroup, noLocal, retainAsPublished, exclusive, r
     noLocal && 'no local',
     retainAsPublished && 'retain as published',
     exclusive && 'exclusive',
-    replay && 'replays',
+    replay && 'replay',
   ]
   return options.filter((option) => option !== false).join(', ')
 }
@@ -51,7 +51,7 @@ export function SubscriptionsPage({ api, place: { query } }: PageProps) {
         path={PATH}
         place={query}
         by={[
-          ['topic', 'Gets messages of topic'],
+          ['topic', 'Matches topic'],
           ['clientId', 'Client id is'],
           ['filter', 'Filter is'],
         ]}
@@ -61,7 +61,7 @@ export function SubscriptionsPage({ api, place: { query } }: PageProps) {
         page={page}
         keyOf={({ clientId, filter: of }) => `${clientId}\0${of}`}
         columns={COLUMNS}
-        empty={query.has('text') ? 'No subscription fits.' : 'Nobody has subscribed to anything.'}
+        empty={query.has('text') ? 'No matching subscriptions.' : 'There are no subscriptions.'}
         path={PATH}
         place={query}
       />

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The archives: what they hold, what waits for them, and how old the last snapshot is.
+// Lists archives with their size, upload backlog and latest snapshot.
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -26,13 +26,13 @@ const ago = (time: string | undefined): string => (time === undefined ? 'none' :
 
 const COLUMNS: readonly Column<Archive>[] = [
   { title: 'Archive', show: ({ name }) => name },
-  { title: 'Place', isWide: true, show: ({ type = '', place = '' }) => `${type} ${place}` },
+  { title: 'Location', isWide: true, show: ({ type = '', place = '' }) => `${type} ${place}` },
   { title: 'State', show: ({ state }) => (state === 'ok' ? state : <span class="bad">{state}</span>) },
   { title: 'Packs', kind: 'number', isWide: true, show: ({ packs }) => formatCount(packs) },
   { title: 'Size', kind: 'number', show: ({ bytes }) => formatBytes(bytes) },
   { title: 'Oldest message', kind: 'number', isWide: true, show: ({ oldestAt }) => ago(oldestAt) },
   {
-    title: 'Waiting',
+    title: 'Backlog',
     kind: 'number',
     isWide: true,
     show: ({ waitingBytes, waitingSince }) =>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The cluster at a glance: nodes side by side, below them what each has of every Raft group. Trouble is what has colour.
+// The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for logs and archives.
 import { type ClusterView, type GroupView, type Replica, troublesOf, useCluster } from '../../api/cluster.ts'
 import { useActing } from '../../part/act.ts'
 import { Failure } from '../../part/failure.tsx'
@@ -21,7 +21,7 @@ export function ClusterPage(props: PageProps) {
   const tab = tabIn(query, TABS)
   const acting = useActing(() => undefined)
   const backUp = (): Promise<void> =>
-    acting.act(() => props.api.download('/backup'), 'The backup is among your downloads: robustmq restore reads it.')
+    acting.act(() => props.api.download('/backup'), 'The backup was downloaded. Use robustmq restore to restore it.')
   return (
     <>
       <Title text="Cluster">
@@ -64,7 +64,7 @@ function Groups({ api }: Pick<PageProps, 'api'>) {
   )
 }
 
-/** Topics may have groups of their own, by the thousand. */
+/** Topics with a dedicated log can add thousands of groups. */
 const GROUPS_MAX = 100
 const KINDS: Readonly<Record<GroupView['kind'], string>> = {
   metadata: 'Metadata',
@@ -72,7 +72,7 @@ const KINDS: Readonly<Record<GroupView['kind'], string>> = {
   data: 'Data',
   log: 'Messages',
 }
-/** Id of the group of log 0. */
+/** The Raft group id of log 0. */
 const FIRST_LOG = 0x1000
 
 function GroupMatrix({ cluster: { members, groups } }: { readonly cluster: ClusterView }) {
@@ -108,7 +108,7 @@ function GroupMatrix({ cluster: { members, groups } }: { readonly cluster: Clust
       </table>
       {shown.length < groups.length && (
         <p class="muted foot">
-          {shown.length} of {formatCount(groups.length)} groups: those in trouble first.
+          {shown.length} of {formatCount(groups.length)} groups, unhealthy ones first.
         </p>
       )}
     </section>
@@ -121,8 +121,8 @@ const troubleIn = ({ leader, replicas }: GroupView): number =>
 function ReplicaMark({ replica }: { readonly replica: Replica | undefined }) {
   if (replica === undefined) return null
   const { state, behind } = replica
-  if (state === 'silent') return <span class="replica bad">no answer</span>
+  if (state === 'silent') return <span class="replica bad">unreachable</span>
   if (behind > 0) return <span class="replica warn">{formatCount(behind)} behind</span>
-  if (state === 'leads') return <span class="replica leads">leads</span>
-  return <span class="replica">{state === 'follows' ? 'up to date' : state === 'alone' ? 'its own' : 'learns'}</span>
+  if (state === 'leads') return <span class="replica leads">leader</span>
+  return <span class="replica">{state === 'follows' ? 'in sync' : state === 'alone' ? 'local' : 'learner'}</span>
 }

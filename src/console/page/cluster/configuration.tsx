@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The configuration in effect, where each value comes from, and what may be changed while nodes run.
+// The Configuration page: effective values with their sources, runtime overrides and their history.
 import type { ListAnswer, MemberAnswer, Setting } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
 import { type Acting, useActing } from '../../part/act.ts'
@@ -14,8 +14,8 @@ import type { PageProps } from '../page.ts'
 
 const PATH = ['configuration']
 const TABS = [
-  ['values', 'In effect'],
-  ['history', 'Changes at run time'],
+  ['values', 'Effective values'],
+  ['history', 'Change history'],
 ] as const
 
 export function ConfigurationPage(props: PageProps) {
@@ -49,19 +49,19 @@ function Values({ api, place: { query } }: PageProps) {
             place={query}
             name="node"
             label="Node"
-            options={[['', 'The node that answers'], ...nodes.value.data.map(({ nodeId }) => [String(nodeId), `Node ${nodeId}`] as const)]}
+            options={[['', 'This node'], ...nodes.value.data.map(({ nodeId }) => [String(nodeId), `Node ${nodeId}`] as const)]}
           />
         )}
       </Search>
       <Outcome of={acting} />
       <Failure of={settings.failure} />
       {shown.length > 0 && <Table label="Settings" entries={shown} keyOf={({ path }) => path} columns={columnsOf(shown, acting, change)} />}
-      {settings.value && shown.length === 0 && <p class="empty">No setting fits.</p>}
+      {settings.value && shown.length === 0 && <p class="empty">No matching settings.</p>}
     </>
   )
 }
 
-/** Null takes back what was changed at run time. */
+/** Null removes the runtime override. */
 type Change = (path: string, value: string | number | boolean | null) => Promise<unknown>
 
 const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): readonly Column<Setting>[] => [
@@ -76,7 +76,7 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
       </>
     ),
   },
-  { title: 'From', kind: 'text', isWide: true, show: ({ source }) => <span class={source === 'default' ? 'muted' : ''}>{source}</span> },
+  { title: 'Source', kind: 'text', isWide: true, show: ({ source }) => <span class={source === 'default' ? 'muted' : ''}>{source}</span> },
   ...(shown.some(({ isChangeable }) => isChangeable)
     ? [
         {
@@ -88,7 +88,7 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
                   text="Change"
                   send="Change"
                   onSend={(fields) =>
-                    acting.send(change(path, writtenValue(String(fields.get('value')))), `${path} is changed on all nodes.`)
+                    acting.send(change(path, writtenValue(String(fields.get('value')))), `${path} was changed on all nodes.`)
                   }
                 >
                   <p>
@@ -98,8 +98,8 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
                 </DialogForm>
               )}
               {(origin === 'runtime' || origin === 'cluster') && (
-                <button type="button" onClick={() => void acting.act(() => change(path, null), `${path} is as in the file again.`)}>
-                  Take back
+                <button type="button" onClick={() => void acting.act(() => change(path, null), `${path} was reset to its file value.`)}>
+                  Reset
                 </button>
               )}
             </span>
@@ -109,7 +109,7 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
     : []),
 ]
 
-/** Numbers and truth are written without quotes, as in the file. */
+/** Parses form input as a boolean or number where possible, as the configuration file would. */
 const writtenValue = (text: string): string | number | boolean =>
   text === 'true' || text === 'false' ? text === 'true' : /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
 
@@ -130,16 +130,16 @@ function History({ api }: PageProps) {
   const acting = useActing(() => history.askNow())
   const columns: readonly Column<PastChange>[] = [
     { title: 'Version', show: ({ version }) => version },
-    { title: 'When', show: ({ changedAt }) => formatTime(changedAt) },
-    { title: 'Who', isWide: true, show: ({ changedBy, address }) => `${changedBy}, ${address}` },
+    { title: 'Time', show: ({ changedAt }) => formatTime(changedAt) },
+    { title: 'Changed by', isWide: true, show: ({ changedBy, address }) => `${changedBy}, ${address}` },
     {
-      title: 'What',
+      title: 'Changes',
       kind: 'text',
       show: ({ changes }) =>
         changes.map(({ path, before, after }) => (
           <div key={path}>
             <code>
-              {path}: {before ?? 'as in the file'} → {after ?? 'as in the file'}
+              {path}: {before ?? 'file value'} → {after ?? 'file value'}
             </code>
           </div>
         )),
@@ -148,11 +148,11 @@ function History({ api }: PageProps) {
       title: '',
       show: ({ version }) => (
         <ConfirmedButton
-          text="Go back"
-          question={`Go back to version ${version}?`}
-          explanation="What was changed at run time after it is undone, on all nodes."
+          text="Roll back"
+          question={`Roll back to version ${version}?`}
+          explanation="All later runtime changes will be undone on every node."
           onConfirmed={() =>
-            void acting.act(() => api.send('POST', '/config/rollback', { version }), `Version ${version} is in force again.`)
+            void acting.act(() => api.send('POST', '/config/rollback', { version }), `Rolled back to version ${version}.`)
           }
         />
       ),
@@ -165,7 +165,7 @@ function History({ api }: PageProps) {
       {history.value && history.value.data.length > 0 && (
         <Table label="Changes" entries={history.value.data} keyOf={({ version }) => version} columns={columns} />
       )}
-      {history.value?.data.length === 0 && <p class="empty">Nothing was changed at run time.</p>}
+      {history.value?.data.length === 0 && <p class="empty">There are no runtime changes.</p>}
     </>
   )
 }

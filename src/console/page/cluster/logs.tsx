@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs of messages as each node has them: how much they hold, and damage in them.
+// Lists each node's message logs with their size and corrupt ranges.
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -34,7 +34,7 @@ const COLUMNS: readonly Column<Log>[] = [
   },
   { title: 'Size', kind: 'number', show: ({ bytes }) => formatBytes(bytes) },
   {
-    title: 'Damaged',
+    title: 'Corrupt',
     kind: 'number',
     show: ({ damaged }) =>
       damaged.length === 0 ? '' : <span class="bad">{formatCount(damaged.reduce((sum, { from, to }) => sum + to - from, 0))}</span>,

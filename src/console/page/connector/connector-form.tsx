@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Creates or changes a connector. What it asks for follows from the type; a try shows what a message would become.
+// Form that creates or edits a connector. Its fields depend on the connector type, and it can preview a sample message.
 
 import { useRef, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
@@ -12,11 +12,11 @@ import { readSettings, type Settings, SettingsFields } from './settings-fields.t
 interface ConnectorFormProps {
   readonly api: AdminApi
   readonly types: readonly ConnectorType[]
-  /** Of all connectors that there are. */
+  /** Names of all existing connectors. */
   readonly names: readonly string[]
   readonly acting: Acting
   readonly text: string
-  /** One that is changed. */
+  /** The connector being edited; absent when creating one. */
   readonly before?: Connector
 }
 
@@ -34,7 +34,7 @@ export function ConnectorForm({ api, types, names, acting, text, before }: Conne
   const send = (fields: FormData): Promise<unknown> => {
     const name = before?.name ?? textIn(fields, 'name') ?? ''
     const sent = api.send('PUT', `/connectors/${segmentOf(name)}`, { settings: settingsIn(fields) })
-    return acting.send(sent, before === undefined ? `${name} is added.` : `${name} is changed.`)
+    return acting.send(sent, before === undefined ? `${name} was added.` : `${name} was updated.`)
   }
   return (
     <DialogForm text={text} send={before === undefined ? 'Add' : 'Change'} isMain={before === undefined} onSend={send}>
@@ -47,7 +47,7 @@ export function ConnectorForm({ api, types, names, acting, text, before }: Conne
               name="filter"
               label="Topics"
               placeholder="plant/#"
-              note={`One topic filter, or several with commas between${type.direction === 'in' ? '. Empty: all topics there' : ''}`}
+              note={`Comma-separated topic filters${type.direction === 'in' ? '. Empty: all remote topics' : ''}`}
               value={filtersText(before)}
               isRequired={type.direction !== 'in'}
             />
@@ -55,12 +55,12 @@ export function ConnectorForm({ api, types, names, acting, text, before }: Conne
           <SettingsFields key={`settings ${chosen}`} type={type} values={before?.settings ?? {}}>
             <Field
               name="where"
-              label="Only where"
+              label="Condition"
               placeholder="payload.temp > 30"
-              note="An expression of CEL. Empty: all messages"
+              note="A CEL expression. Empty: all messages"
               value={settingText(before?.settings['where'])}
             />
-            {before === undefined && type.direction === 'out' && <SelectField name="start" label="Begin" options={STARTS} />}
+            {before === undefined && type.direction === 'out' && <SelectField name="start" label="Start from" options={STARTS} />}
           </SettingsFields>
           <Try api={api} settingsIn={settingsIn} />
         </>
@@ -70,8 +70,8 @@ export function ConnectorForm({ api, types, names, acting, text, before }: Conne
 }
 
 const STARTS = [
-  ['latest', 'with what is published from now on'],
-  ['earliest', 'with all that is stored'],
+  ['latest', 'New messages only'],
+  ['earliest', 'The earliest stored message'],
 ] as const
 
 interface TypeFieldProps {
@@ -80,7 +80,6 @@ interface TypeFieldProps {
   readonly onChosen: (type: string) => void
 }
 
-/** The other fields follow from it. */
 function TypeField({ types, chosen, onChosen }: TypeFieldProps) {
   const group = (direction: ConnectorType['direction'], label: string) => (
     <optgroup label={label}>
@@ -98,17 +97,17 @@ function TypeField({ types, chosen, onChosen }: TypeFieldProps) {
       <span>Type</span>
       <select aria-label="Type" value={chosen} onChange={(event) => onChosen(event.currentTarget.value)} required>
         <option value="" disabled>
-          Which system?
+          Select a type
         </option>
-        {group('out', 'Messages go to')}
-        {group('in', 'Messages come from')}
+        {group('out', 'Sinks')}
+        {group('in', 'Sources')}
       </select>
       <small>{types.find(({ type }) => type === chosen)?.summary}</small>
     </label>
   )
 }
 
-/** A connector has the name of its type, unless somebody has a better one. */
+/** Suggests the type as the connector's name, with a numeric suffix if that is taken. */
 function freeName(type: string, names: readonly string[]): string {
   let name = type
   for (let number = 2; names.includes(name); number++) name = `${type}-${number}`
@@ -121,7 +120,7 @@ interface Preview {
   readonly result?: string
 }
 
-/** Sends nothing to the target. */
+/** Previews the output for a sample message without contacting the sink. */
 function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn: (fields: FormData) => Settings }) {
   const place = useRef<HTMLFieldSetElement>(null)
   const [outcome, setOutcome] = useState('')
@@ -132,19 +131,19 @@ function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn:
       const fields = new FormData(form)
       const asked = { settings: settingsIn(fields), topic: textIn(fields, 'tryTopic') ?? 'test', payload: String(fields.get('tryPayload')) }
       const { isCarried, result } = await api.send<Preview>('POST', '/connector-preview', asked)
-      setOutcome(isCarried ? indented(result ?? '') : 'This message is not carried.')
+      setOutcome(isCarried ? indented(result ?? '') : 'This message is filtered out.')
     } catch (failure) {
       setOutcome((failure as Error).message)
     }
   }
   return (
     <details>
-      <summary>Try it with a message</summary>
+      <summary>Test with a sample message</summary>
       <fieldset ref={place} class="fields">
-        <Field name="tryTopic" label="Its topic" placeholder="plant/line1" />
-        <Field name="tryPayload" label="Its payload" placeholder='{"temp": 31.5}' />
+        <Field name="tryTopic" label="Sample topic" placeholder="plant/line1" />
+        <Field name="tryPayload" label="Sample payload" placeholder='{"temp": 31.5}' />
         <button type="button" onClick={() => void show()}>
-          Show what is sent
+          Preview
         </button>
         <div role="status">{outcome !== '' && <pre class="payload">{outcome}</pre>}</div>
       </fieldset>
@@ -152,7 +151,7 @@ function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn:
   )
 }
 
-/** What the form does not ask for stays as it was. */
+/** Existing settings that have no form field, which an edit must preserve. */
 const keptOf = (before: Connector | undefined, type: ConnectorType | undefined): Settings =>
   Object.fromEntries(
     Object.entries(before?.settings ?? {}).filter(([name]) => name !== 'where' && !Object.hasOwn(type?.settings.properties ?? {}, name)),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What carries messages to other systems: whether it gets on, and why not.
+// Lists connectors with their state, lag and last error, and lets operators manage them.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Connector, ConnectorType, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -25,10 +25,10 @@ export function ConnectorsPage({ api, role }: PageProps) {
   const columns: readonly Column<Connector>[] = [
     { title: 'Connector', kind: 'text', show: ({ name, type }) => nameText(name, type) },
     { title: 'State', kind: 'text', show: stateText },
-    { title: 'Waiting', kind: 'number', isWide: true, show: ({ lag }) => (lag === undefined ? '' : formatCount(lag.records)) },
-    { title: 'A second', kind: 'number', isWide: true, show: ({ rate }) => (rate === undefined ? '' : formatCount(rate)) },
-    { title: 'Carried', kind: 'number', isWide: true, show: ({ written }) => formatCount(written) },
-    { title: 'Refused', kind: 'number', isWide: true, show: refusedText },
+    { title: 'Lag', kind: 'number', isWide: true, show: ({ lag }) => (lag === undefined ? '' : formatCount(lag.records)) },
+    { title: 'Rate /s', kind: 'number', isWide: true, show: ({ rate }) => (rate === undefined ? '' : formatCount(rate)) },
+    { title: 'Sent', kind: 'number', isWide: true, show: ({ written }) => formatCount(written) },
+    { title: 'Dead letters', kind: 'number', isWide: true, show: refusedText },
     {
       title: '',
       show: (connector) => (
@@ -41,9 +41,9 @@ export function ConnectorsPage({ api, role }: PageProps) {
             <ConfirmedButton
               text="Delete"
               question={`Delete the connector ${connector.name}?`}
-              explanation="Messages that it has not carried yet are not carried any more."
+              explanation="Messages in its backlog will not be forwarded."
               onConfirmed={() =>
-                void acting.act(() => api.remove(`/connectors/${segmentOf(connector.name)}`), `${connector.name} is deleted.`)
+                void acting.act(() => api.remove(`/connectors/${segmentOf(connector.name)}`), `${connector.name} was deleted.`)
               }
             />
           )}
@@ -53,7 +53,7 @@ export function ConnectorsPage({ api, role }: PageProps) {
   ]
   return (
     <>
-      <Title text="Connectors" note="Carry messages to other systems">
+      <Title text="Connectors" note="Forward messages to and from other systems">
         {may(role, 'admin') && types.value && connectors.value && (
           <ConnectorForm api={api} types={types.value.data} names={names} acting={acting} text="Add a connector" />
         )}
@@ -70,7 +70,7 @@ export function ConnectorsPage({ api, role }: PageProps) {
           isMarked={({ state }) => TROUBLE.includes(state)}
         />
       )}
-      {connectors.value && all.length === 0 && <p class="empty">Messages stay here: no connector carries them anywhere.</p>}
+      {connectors.value && all.length === 0 && <p class="empty">There are no connectors.</p>}
     </>
   )
 }
@@ -87,16 +87,16 @@ function StateButtons({ api, acting, connector: { name, state } }: StateButtonsP
   return (
     <>
       {TROUBLE.includes(state) && (
-        <button type="button" onClick={() => act('resume', 'tries again')}>
+        <button type="button" onClick={() => act('resume', 'is retrying')}>
           Try again
         </button>
       )}
       {state === 'paused' ? (
-        <button type="button" onClick={() => act('resume', 'goes on')}>
+        <button type="button" onClick={() => act('resume', 'was resumed')}>
           Resume
         </button>
       ) : (
-        <button type="button" onClick={() => act('pause', 'waits, and messages wait for it')}>
+        <button type="button" onClick={() => act('pause', 'was paused, and its backlog is kept')}>
           Pause
         </button>
       )}

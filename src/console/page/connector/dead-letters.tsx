@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the target of a connector has refused, and a way to send it once more.
+// Lists a connector's dead letters and lets operators replay them.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { DeadLetter, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -17,12 +17,12 @@ export function DeadLettersPage({ api, role, name }: PageProps & { readonly name
   const letters = usePolled(`dead-letters ${name}`, 2_000, () => api.get<ListAnswer<DeadLetter>>(`${path}/dead-letters`))
   const acting = useActing(() => letters.askNow())
   const replay = (id?: string): void =>
-    void acting.act(() => api.send('POST', `${path}/replay`, { id }), 'On its way again. What is refused again comes back here.')
+    void acting.act(() => api.send('POST', `${path}/replay`, { id }), 'Replay started. Messages that fail again will reappear here.')
   const columns: readonly Column<DeadLetter>[] = [
     { title: 'Topic', kind: 'text', show: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
     { title: 'Payload', kind: 'text', show: (letter) => <PayloadLine of={letter} /> },
     {
-      title: 'Refused',
+      title: 'Reason',
       kind: 'text',
       show: ({ refusedAt, reason }) => (
         <>
@@ -37,7 +37,7 @@ export function DeadLettersPage({ api, role, name }: PageProps & { readonly name
         may(role, 'operator') && (
           <div class="actions">
             <button type="button" onClick={() => replay(id)}>
-              Send again
+              Replay
             </button>
           </div>
         ),
@@ -49,17 +49,17 @@ export function DeadLettersPage({ api, role, name }: PageProps & { readonly name
       <p class="way">
         <a href={linkTo(['connectors'])}>Connectors</a>
       </p>
-      <Title text={name} note="Messages that its target has refused, the newest first">
+      <Title text={name} note="Dead letters, newest first">
         {may(role, 'operator') && all.length > 0 && (
           <button type="button" onClick={() => replay()}>
-            Send all again
+            Replay all
           </button>
         )}
       </Title>
       <Outcome of={acting} />
       <Failure of={letters.failure} />
-      {all.length > 0 && <Table label="Refused messages" entries={all} keyOf={({ id }) => id} columns={columns} />}
-      {letters.value && all.length === 0 && <p class="empty">The target has taken everything.</p>}
+      {all.length > 0 && <Table label="Dead letters" entries={all} keyOf={({ id }) => id} columns={columns} />}
+      {letters.value && all.length === 0 && <p class="empty">There are no dead letters.</p>}
     </>
   )
 }

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fields for the settings that a type of connector has, made from their JSON Schema.
+// Form fields generated from the JSON Schema of a connector type's settings.
 import type { ComponentChildren } from 'preact'
 import type { ConnectorType, SettingSchema } from '../../api/answers.ts'
 import { Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 
 export type Settings = Readonly<Record<string, unknown>>
 
-/** So that no setting has the name of a field of the form around. */
+/** The prefix avoids collisions with the fields of the enclosing form. */
 const fieldOf = (name: string): string => `setting-${name}`
 
 interface SettingsFieldsProps {
   readonly type: ConnectorType
   readonly values: Settings
-  /** Further fields that nobody has to fill in. */
+  /** Additional optional fields. */
   readonly children: ComponentChildren
 }
 
@@ -68,7 +68,7 @@ function SettingField({ name, schema, value, isRequired }: SettingFieldProps) {
   )
 }
 
-/** Those that were filled in. Lists and tables are written as JSON; what is none of them is text. */
+/** Reads the non-empty fields. Non-string settings are parsed as JSON, falling back to the raw string. */
 export function readSettings(fields: FormData, type: ConnectorType | undefined): Settings {
   const written = Object.entries(type?.settings.properties ?? {}).flatMap(([name, schema]) => {
     const text = textIn(fields, fieldOf(name))
@@ -86,6 +86,6 @@ function readValue(text: string, { type }: SettingSchema): unknown {
   }
 }
 
-const usual = ({ default: value }: SettingSchema): string => (value === undefined ? 'as usual' : `${textOf(value)} (as usual)`)
+const usual = ({ default: value }: SettingSchema): string => (value === undefined ? 'default' : `${textOf(value)} (default)`)
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One consumer group: how far it is in each partition, and its members.
+// Detail page of a consumer group: committed offsets, lag and members.
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import type { PageAnswer } from '../../api/answers.ts'
@@ -50,7 +50,7 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
   const acting = useActing(() => polled.askNow())
   const group = polled.value
   const reset = (fields: FormData): Promise<void> =>
-    acting.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: targetIn(fields) }), 'The offsets are set.')
+    acting.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: targetIn(fields) }), 'The offsets were reset.')
   return (
     <>
       <p class="way">
@@ -66,15 +66,15 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
               <SelectField
                 name="topic"
                 label="Topic"
-                options={[['', 'All its topics'], ...group.topics.map((one) => [one, one] as const)]}
+                options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]}
               />
               <TargetFields />
             </DialogForm>
             <ConfirmedButton
               text="Delete"
               question={`Delete the group ${name}?`}
-              explanation="Its offsets are gone. Consumers that come back begin where their auto.offset.reset says."
-              onConfirmed={() => void acting.act(() => api.remove(path), 'The group is deleted.')}
+              explanation="Its committed offsets will be deleted. Returning consumers fall back to auto.offset.reset."
+              onConfirmed={() => void acting.act(() => api.remove(path), 'The group was deleted.')}
             />
           </>
         )}
@@ -82,7 +82,7 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
       <Outcome of={acting} />
       <Failure of={polled.failure} />
       {group === null && <p class="empty">There is no consumer group with this name.</p>}
-      {group?.offsets.length === 0 && <p class="empty">It has no offsets.</p>}
+      {group?.offsets.length === 0 && <p class="empty">The group has no committed offsets.</p>}
       {group && group.offsets.length > 0 && (
         <Table label="Offsets" entries={group.offsets} keyOf={({ topic, partition }) => `${topic} ${partition}`} columns={OFFSET_COLUMNS} />
       )}
@@ -90,7 +90,7 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
         <>
           <div class="line">
             <h2>Members</h2>
-            <span class="muted">Offsets can be reset once all have left.</span>
+            <span class="muted">Offsets can be reset only while the group is empty.</span>
           </div>
           <Table label="Members" entries={group.members} keyOf={({ memberId }) => memberId} columns={MEMBER_COLUMNS} />
         </>
@@ -100,8 +100,8 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
 }
 
 const TARGETS = [
-  ['earliest', 'The first message'],
-  ['latest', 'The end'],
+  ['earliest', 'Earliest'],
+  ['latest', 'Latest'],
   ['time', 'A time'],
   ['offset', 'An offset'],
 ] as const
@@ -111,8 +111,8 @@ function TargetFields() {
   return (
     <>
       <label class="field">
-        <span>Go on from</span>
-        <select name="kind" aria-label="Go on from" value={kind} onChange={({ currentTarget: { value } }) => setKind(value)}>
+        <span>Reset to</span>
+        <select name="kind" aria-label="Reset to" value={kind} onChange={({ currentTarget: { value } }) => setKind(value)}>
           {TARGETS.map(([value, text]) => (
             <option key={value} value={value}>
               {text}

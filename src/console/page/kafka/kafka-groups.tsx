@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Kafka's consumer groups, and whether they keep up.
+// Lists Kafka consumer groups with their state and lag.
 import type { KafkaGroupSummary } from '../../api/kafka-answers.ts'
 import { useListed } from '../../api/listed.ts'
 import { formatCount } from '../../part/format.ts'
@@ -37,12 +37,12 @@ const COLUMNS: readonly Column<KafkaGroupSummary>[] = [
 
 export const KafkaGroupsPage = ({ api, place }: PageProps) => (
   <>
-    <Title text="Consumer groups" note="Lag: offsets between what a group has committed and the ends of its partitions" />
+    <Title text="Consumer groups" note="Lag is the end offset minus the committed offset, summed over partitions" />
     <KafkaGroupList api={api} place={place} />
   </>
 )
 
-/** `topic`: only the groups that have offsets in it. */
+/** With `topic`, lists only the groups that have committed offsets for that topic. */
 export function KafkaGroupList({ api, place: { path, query }, topic }: Pick<PageProps, 'api' | 'place'> & { readonly topic?: string }) {
   const page = useListed<KafkaGroupSummary>(api, '/kafka/groups', { topic }, query)
   const empty = topic === undefined ? 'There are no consumer groups.' : 'No consumer group has offsets in this topic.'

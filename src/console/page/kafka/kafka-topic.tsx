@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One Kafka topic: its partitions, its settings, its messages.
+// Detail page of a Kafka topic: partitions, messages, consumer groups and settings.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { PageAnswer } from '../../api/answers.ts'
 import type { KafkaPartition, KafkaTopic, KafkaTopicSetting } from '../../api/kafka-answers.ts'
@@ -39,7 +39,7 @@ const PARTITION_COLUMNS: readonly Column<KafkaPartition>[] = [
         <span class="muted">not used yet</span>
       ),
   },
-  { title: 'On nodes', isWide: true, show: ({ replicas }) => replicas.join(', ') },
+  { title: 'Replicas', isWide: true, show: ({ replicas }) => replicas.join(', ') },
   { title: 'First offset', kind: 'number', isWide: true, show: ({ firstOffset }) => formatCount(firstOffset) },
   { title: 'End offset', kind: 'number', show: ({ endOffset }) => formatCount(endOffset) },
 ]
@@ -51,7 +51,7 @@ const SETTING_COLUMNS: readonly Column<KafkaTopicSetting>[] = [
   {
     title: 'Effect',
     kind: 'text',
-    show: ({ effect }) => effect ?? <span class="muted">None here. It is kept for the tools of Kafka.</span>,
+    show: ({ effect }) => effect ?? <span class="muted">None. Stored for compatibility with Kafka tools.</span>,
   },
 ]
 
@@ -99,10 +99,10 @@ interface TopicProps {
 function Actions({ api, topic: { name, partitions, settings }, acting }: TopicProps & { readonly acting: Acting }) {
   const alter = (fields: FormData): Promise<void> => {
     const unset = Object.fromEntries(Object.keys(settings).map((setting) => [setting, null]))
-    return acting.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings are in force.')
+    return acting.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings were saved.')
   }
   const grow = (fields: FormData): Promise<void> =>
-    acting.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions are added.')
+    acting.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions were added.')
   return (
     <>
       <DialogForm text="Change settings" send="Change" onSend={alter}>
@@ -118,18 +118,18 @@ function Actions({ api, topic: { name, partitions, settings }, acting }: TopicPr
       <DialogForm text="Add partitions" send="Add" onSend={grow}>
         <Field
           name="partitions"
-          label="Partitions in all"
+          label="Total partitions"
           type="number"
           value={String(partitions + 1)}
-          note="Messages with a key then go to other partitions than before"
+          note="This changes which partition each key maps to"
           isRequired
         />
       </DialogForm>
       <ConfirmedButton
         text="Delete"
         question={`Delete the topic ${name}?`}
-        explanation="All its messages are gone, and so are the offsets that consumer groups have in it."
-        onConfirmed={() => void acting.act(() => api.remove(pathOf(name)), 'The topic is deleted.')}
+        explanation="All its messages and committed consumer offsets will be deleted."
+        onConfirmed={() => void acting.act(() => api.remove(pathOf(name)), 'The topic was deleted.')}
       />
     </>
   )

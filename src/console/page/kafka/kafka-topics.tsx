@@ -48,7 +48,7 @@ export function KafkaTopicsPage({ api, role, place: { query } }: PageProps) {
         {may(role, 'operator') && (
           <DialogForm text="Create a topic" send="Create" isMain onSend={create}>
             <Field name="name" label="Name" placeholder="orders" isRequired />
-            <Field name="partitions" label="Partitions" type="number" note="More can be added later, but none taken away" />
+            <Field name="partitions" label="Partitions" type="number" note="Can be increased later, but not decreased" />
             <LongField name="settings" label="Settings" rows={3} note={SETTINGS_NOTE} placeholder={SETTINGS_EXAMPLE} />
           </DialogForm>
         )}
@@ -59,7 +59,7 @@ export function KafkaTopicsPage({ api, role, place: { query } }: PageProps) {
         page={page}
         keyOf={({ name }) => name}
         columns={COLUMNS}
-        empty={contains === undefined ? 'There are no Kafka topics. Clients can connect once kafka.port is set.' : 'No topic fits.'}
+        empty={contains === undefined ? 'There are no Kafka topics. Clients can connect once kafka.port is set.' : 'No matching topics.'}
         path={PATH}
         place={query}
       />

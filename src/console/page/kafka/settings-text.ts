@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings of a Kafka topic as they are typed into a form: a line `name=value` for each.
+// Converts Kafka topic settings to and from `name=value` lines.
 
-export const SETTINGS_NOTE = 'A line name=value for each, by the names that Kafka has for them'
+export const SETTINGS_NOTE = 'Kafka topic configs, one name=value per line'
 export const SETTINGS_EXAMPLE = 'retention.ms=86400000\ncleanup.policy=compact'
 
 export const settingsText = (settings: Readonly<Record<string, string>>): string =>
@@ -9,7 +9,7 @@ export const settingsText = (settings: Readonly<Record<string, string>>): string
     .map(([name, value]) => `${name}=${value}`)
     .join('\n')
 
-/** Throws for a line that is no setting. */
+/** Throws on a line without '='. */
 export function settingsIn(fields: FormData): Readonly<Record<string, string>> {
   const lines = String(fields.get('settings'))
     .split('\n')

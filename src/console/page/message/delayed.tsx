@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages that wait for the time at which they are to be published.
+// Lists pending delayed messages and lets operators cancel them.
 import type { DelayedMessage } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
 import { useActing } from '../../part/act.ts'
@@ -37,14 +37,14 @@ export function DelayedPage({ api, role, place: { query } }: PageProps) {
   }
   return (
     <>
-      <Title text="Delayed messages" note={page.value?.meta.total !== undefined && `${formatCount(page.value.meta.total)} wait`} />
+      <Title text="Delayed messages" note={page.value?.meta.total !== undefined && `${formatCount(page.value.meta.total)} pending`} />
       <Outcome of={acting} />
       <List
         label="Delayed messages"
         page={page}
         keyOf={({ id }) => id}
         columns={may(role, 'operator') ? [...COLUMNS, cancel] : COLUMNS}
-        empty="None waits. Clients publish to $delayed/SECONDS/TOPIC for one."
+        empty="There are no delayed messages. Publish to $delayed/SECONDS/TOPIC to schedule one."
         path={PATH}
         place={query}
       />

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored messages of a topic, from an offset, a time or the end, and each of them whole.
+// Pages through a topic's stored messages, starting at either end, an offset or a time.
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
@@ -21,7 +21,7 @@ const PAGE_SIZE = 50
 export function MessageBrowser({ api, topic, place: { path: here, query } }: BrowserProps) {
   const [start, form] = [query.get('from') ?? 'newest', query.get('payload') ?? 'auto']
   const isLive = start === 'newest'
-  /** Cursors behind the pages that were turned. */
+  /** The cursor after each page visited so far. */
   const [behind, setBehind] = useState<readonly string[]>([])
   useEffect(() => setBehind([]), [start])
   const after = behind.at(-1)
@@ -49,8 +49,8 @@ export function MessageBrowser({ api, topic, place: { path: here, query } }: Bro
       {page.value && messages.length === 0 && (
         <p class="empty">
           {start === 'newest'
-            ? 'No message of this topic is stored. Those of QoS 0 are passed on without being kept.'
-            : 'No message is stored from there on.'}
+            ? 'This topic has no stored messages. QoS 0 messages are delivered without being stored.'
+            : 'There are no messages after this position.'}
         </p>
       )}
       {!isLive && (
@@ -71,7 +71,7 @@ export function MessageBrowser({ api, topic, place: { path: here, query } }: Bro
   )
 }
 
-/** A row for each message, one of which may be opened. `topic`: the topic or filter that was asked for. */
+/** One expandable row per message. `topic` is the requested topic or filter. */
 export function MessageList({ messages, topic }: { readonly messages: readonly Message[]; readonly topic: string }) {
   const [chosen, setChosen] = useState<string>()
   if (messages.length === 0) return null
@@ -90,21 +90,21 @@ export function MessageList({ messages, topic }: { readonly messages: readonly M
   )
 }
 
-/** Each partition of a Kafka topic counts its offsets by itself. */
+/** Offsets are unique only within a partition. */
 const keyOf = ({ topic, partition, offset }: Message): string => `${offset} ${partition} ${topic}`
 
-/** `asked`: a topic or a filter. */
+/** Shows the message's topic if it differs from the requested one, otherwise its partition or QoS. */
 const originOf = ({ topic, partition, qos }: Message, asked: string): string =>
   topic !== asked ? topic : partition === undefined ? `QoS ${qos}` : `partition ${partition}`
 
 const STARTS = [
-  ['newest', 'The last ones'],
-  ['earliest', 'From the first'],
+  ['newest', 'Latest'],
+  ['earliest', 'From the earliest'],
   ['offset', 'From an offset'],
   ['time', 'From a time'],
 ] as const
 
-/** `start`: 'newest', 'earliest', an offset, or a time as the API takes it. */
+/** `start` is 'newest', 'earliest', an offset or an RFC 3339 time. */
 function Start({ start, onChosen }: { readonly start: string; readonly onChosen: (start: string) => void }) {
   const kindNow = start === 'newest' || start === 'earliest' ? start : /^\d+$/.test(start) ? 'offset' : 'time'
   const [kind, setKind] = useState<string>(kindNow)
@@ -120,7 +120,7 @@ function Start({ start, onChosen }: { readonly start: string; readonly onChosen:
   }
   return (
     <>
-      <select aria-label="Begin" value={kind} onChange={({ currentTarget: { value } }) => choose(value)}>
+      <select aria-label="Start" value={kind} onChange={({ currentTarget: { value } }) => choose(value)}>
         {STARTS.map(([value, text]) => (
           <option key={value} value={value}>
             {text}
@@ -148,7 +148,7 @@ function Start({ start, onChosen }: { readonly start: string; readonly onChosen:
   )
 }
 
-/** As a field for times takes it: local, without a zone. */
+/** Formats a time for a datetime-local input, which has no time zone. */
 function localTime(time: string): string {
   const date = new Date(time)
   return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Retained messages: what a new subscriber gets at once.
+// Lists retained messages and lets operators remove them.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { RetainedMessage } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
@@ -32,16 +32,16 @@ export function RetainedPage({ api, role, place: { query } }: PageProps) {
       <ConfirmedButton
         text="Remove"
         question={`Remove the retained message of ${topic}?`}
-        explanation="New subscribers get nothing until the next one is published. Those that have it are told by an empty message."
+        explanation="New subscribers get nothing until the next one is published. Current subscribers receive an empty message."
         onConfirmed={() =>
-          void acting.act(() => api.remove(`/retained/${segmentOf(topic)}`), `The retained message of ${topic} is removed.`)
+          void acting.act(() => api.remove(`/retained/${segmentOf(topic)}`), `The retained message of ${topic} was removed.`)
         }
       />
     ),
   }
   return (
     <>
-      <Title text="Retained messages" note={page.value?.meta.total !== undefined && `${formatCount(page.value.meta.total)} in all`} />
+      <Title text="Retained messages" note={page.value?.meta.total !== undefined && `${formatCount(page.value.meta.total)} in total`} />
       <Search path={PATH} place={query} by={[['topic', 'Topic or filter']]} placeholder="plant, or plant/+/state">
         <Choice path={PATH} place={query} name="payload" label="Payloads" options={PAYLOAD_FORMS} />
       </Search>
@@ -51,7 +51,7 @@ export function RetainedPage({ api, role, place: { query } }: PageProps) {
         page={page}
         keyOf={({ topic }) => topic}
         columns={may(role, 'operator') ? [...COLUMNS, remove] : COLUMNS}
-        empty={query.has('text') ? 'No topic that fits has a retained message.' : 'There is no retained message.'}
+        empty={query.has('text') ? 'No matching retained messages.' : 'There are no retained messages.'}
         path={PATH}
         place={query}
       />

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Search: the stored messages of some topics and a range of time that meet a condition, and a chart of their number or of a value in them.
+// The Search page: finds stored messages by topic, time range and condition, and charts their count or a payload value.
 import type { TargetedSubmitEvent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
@@ -25,7 +25,7 @@ const GROUPINGS = [
   ['topic', 'One for each topic'],
 ] as const
 
-/** It stands in the address, so that a link repeats the search. */
+/** The criteria live in the URL, so a link reproduces the search. */
 function questionIn(query: URLSearchParams) {
   const text = (name: string, otherwise = ''): string => query.get(name) ?? otherwise
   return {
@@ -40,7 +40,7 @@ interface ResultProps {
 }
 
 export function SearchPage({ api, place: { path, query } }: PageProps) {
-  /** The same question is asked anew: "now" has moved. */
+  /** Forces a rerun when the same criteria are resubmitted, because "now" has moved. */
   const [repeats, setRepeats] = useState(0)
   const question = questionIn(query)
   const { messages, chart } = question
@@ -62,8 +62,8 @@ export function SearchPage({ api, place: { path, query } }: PageProps) {
         </div>
         <Field name="where" label="Condition" value={messages.where} placeholder='payload.temp > 30 && topic.endsWith("/oven")' />
         <div class="question">
-          <Field name="value" label="Value to draw" value={chart.value} placeholder="payload.temp; without one, messages are counted" />
-          <SelectField name="fn" label="Of each interval" value={chart.fn} options={AGGREGATES} />
+          <Field name="value" label="Value to plot" value={chart.value} placeholder="payload.temp; without one, messages are counted" />
+          <SelectField name="fn" label="Aggregate" value={chart.fn} options={AGGREGATES} />
           <SelectField name="by" label="Lines" value={chart.by} options={GROUPINGS} />
           <button type="submit" class="main">
             Search
@@ -87,17 +87,17 @@ function Chart({ api, question: { messages, chart } }: ResultProps) {
       <h2>
         {what} {meta !== undefined && <span class="muted">by {formatDuration(meta.everyMs / 1000)}</span>}
       </h2>
-      {/* A part of a series would look like a whole one with other values. */}
+      {/* Partial aggregates would look like final values, so only complete series are plotted. */}
       {meta !== undefined && !searched.hasMore && lines.length > 0 && (
         <SeriesChart lines={lines.slice(0, LINES_MAX).map(([topic, rows]) => [topic || messages.topic, rows])} meta={meta} />
       )}
-      {!searched.hasMore && lines.length === 0 && <p class="muted">There is nothing to draw.</p>}
+      {!searched.hasMore && lines.length === 0 && <p class="muted">There is nothing to plot.</p>}
       {!searched.hasMore && lines.length > LINES_MAX && (
         <p class="muted">
-          The first {LINES_MAX} of {lines.length} topics are drawn.
+          The first {LINES_MAX} of {lines.length} topics are plotted.
         </p>
       )}
-      <Progress of={searched} more="Go on" />
+      <Progress of={searched} more="Continue" />
     </section>
   )
 }
@@ -106,10 +106,10 @@ function Found({ api, question: { messages: asked } }: ResultProps) {
   const searched = useSearched<FoundPage>(api, '/messages', { ...asked, order: 'newest', limit: PAGE_SIZE }, PAGE_SIZE)
   const messages = searched.answers.flatMap(({ data }) => data)
   return (
-    <section class="fields" aria-label="Found">
+    <section class="fields" aria-label="Results">
       <MessageList messages={messages} topic={asked.topic} />
       {messages.length === 0 && !searched.hasMore && (
-        <p class="empty">No stored message fits. Those of QoS 0 are passed on without being kept.</p>
+        <p class="empty">No matching messages. QoS 0 messages are delivered without being stored.</p>
       )}
       <Progress of={searched} more="More" />
     </section>
@@ -129,8 +129,8 @@ function Progress({ of: searched, more }: { readonly of: Searched<unknown>; read
         )}
         <span class="muted" role="status">
           {isBusy && 'Searching… '}
-          {answers.length > 0 && `Looked at ${formatCount(scanned)} messages${hasMore ? ' so far' : ''}.`}
-          {skipped > 0 && ` Skipped ${formatCount(skipped)} that the expressions do not fit: no JSON, or a field is missing.`}
+          {answers.length > 0 && `Scanned ${formatCount(scanned)} messages${hasMore ? ' so far' : ''}.`}
+          {skipped > 0 && ` Skipped ${formatCount(skipped)} that could not be evaluated (not JSON, or a missing field).`}
         </span>
       </p>
     </div>

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// A series as lines over its range of time. Whoever points at an interval reads its values.
+// Line chart of time series. Hovering over an interval shows its values.
 import type { TargetedPointerEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { SeriesPart, SeriesRow } from '../../api/searched.ts'
 import { formatTime } from '../../part/format.ts'
 
 interface SeriesChartProps {
-  /** By name. */
   readonly lines: readonly (readonly [name: string, rows: readonly SeriesRow[]])[]
   readonly meta: SeriesPart['meta']
 }
 
-/** As many as there are colours. */
+/** The number of colours in the palette. */
 export const LINES_MAX = 8
 const WIDTH = 600
 const HEIGHT = 120
@@ -20,7 +19,7 @@ const formatValue = (value: number): string => value.toLocaleString('en', { maxi
 const formatScale = (value: number): string => value.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 4 })
 
 export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesChartProps) {
-  /** Where the interval begins. */
+  /** Start time of the hovered interval. */
   const [pointedMs, setPointedMs] = useState<number>()
   const firstMs = Math.floor(Date.parse(from) / everyMs) * everyMs
   const steps = Math.max(1, Math.ceil((Date.parse(to) - firstMs) / everyMs) - 1)
@@ -55,7 +54,7 @@ export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesCh
           {lines.map(([name, rows], at) => (
             <g key={name} class={`colour-${at}`}>
               <polyline points={rows.map(placeOf).join(' ')} />
-              {/* A line joins intervals without a value too: dots tell where the values are. */}
+              {/* Lines bridge empty intervals, so dots mark the actual values. */}
               {fn !== 'count' && <path d={rows.map((row) => `M${placeOf(row)}h0`).join('')} />}
             </g>
           ))}
@@ -81,7 +80,7 @@ export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesCh
   )
 }
 
-/** Round ends around the values, with a round middle. */
+/** Chooses an axis range that contains the values and has round ends and a round midpoint. */
 function scaleOf(values: readonly number[]): readonly [bottom: number, top: number] {
   const [least, most] = [Math.min(...values), Math.max(...values)]
   const step = 10 ** Math.floor(Math.log10((most - least || Math.abs(most) || 2) / 2))

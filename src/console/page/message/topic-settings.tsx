@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings of topics that are changed while nodes run: how long messages are kept, and where.
+// Lists and edits runtime topic settings: retention, storage type and archive.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, TopicSettings } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -26,7 +26,7 @@ export function TopicSettingsList({ api, role }: PageProps) {
     }
     const name = segmentOf(textIn(fields, 'name') ?? '')
     const order = Number(textIn(fields, 'order') ?? 0)
-    return acting.send(api.send('PUT', `/topic-settings/${name}`, { order, settings }), 'The settings are in force.')
+    return acting.send(api.send('PUT', `/topic-settings/${name}`, { order, settings }), 'The settings were saved.')
   }
   const columns: readonly Column<TopicSettings>[] = [
     { title: 'Name', show: ({ name }) => name },
@@ -40,8 +40,8 @@ export function TopicSettingsList({ api, role }: PageProps) {
               <ConfirmedButton
                 text="Remove"
                 question={`Remove the settings ${name}?`}
-                explanation="Its topics follow the next settings that fit, or those of the configuration file."
-                onConfirmed={() => void acting.act(() => api.remove(`/topic-settings/${segmentOf(name)}`), `${name} is removed.`)}
+                explanation="Affected topics fall back to the next matching entry or to the configuration file."
+                onConfirmed={() => void acting.act(() => api.remove(`/topic-settings/${segmentOf(name)}`), `${name} was removed.`)}
               />
             ),
           },
@@ -52,30 +52,30 @@ export function TopicSettingsList({ api, role }: PageProps) {
     <>
       <div class="line">
         {isAllowed && (
-          <DialogForm text="Set" send="Set" isMain onSend={set}>
-            <Field name="name" label="Name" isRequired note="One that exists is changed" />
+          <DialogForm text="Add settings" send="Save" isMain onSend={set}>
+            <Field name="name" label="Name" isRequired note="Replaces an existing entry with this name" />
             <Field name="filter" label="Topic filter" placeholder="plant/#" isRequired />
-            <Field name="max_age" label="Keep messages for" placeholder="1h" note="Left empty: as for all topics" />
-            <Field name="max_bytes" label="Keep at most" placeholder="16MiB" />
+            <Field name="max_age" label="Retention time" placeholder="1h" note="Leave empty for the default" />
+            <Field name="max_bytes" label="Retention size" placeholder="16MiB" />
             <Field name="storage" label="Storage" placeholder="segment, rocksdb or memory" />
             <Field name="archive" label="Archive" note="Name of an [[archive]] table: older messages move there" />
-            <Field name="keep_local" label="Keep on the nodes for" placeholder="1d" note="With an archive only" />
-            <Field name="order" label="Order" type="number" value="0" note="Lower ones are looked at first" />
+            <Field name="keep_local" label="Local retention" placeholder="1d" note="With an archive only" />
+            <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />
           </DialogForm>
         )}
-        <span class="muted">The first that fits a topic counts, before those of the configuration file.</span>
+        <span class="muted">The first matching entry applies. These take precedence over the configuration file.</span>
       </div>
       <Outcome of={acting} />
       <Failure of={all.failure} />
       {all.value && all.value.data.length > 0 && (
-        <Table label="Settings of topics" entries={all.value.data} keyOf={({ name }) => name} columns={columns} />
+        <Table label="Topic settings" entries={all.value.data} keyOf={({ name }) => name} columns={columns} />
       )}
-      {all.value?.data.length === 0 && <p class="empty">None was set at run time.</p>}
+      {all.value?.data.length === 0 && <p class="empty">There are no runtime topic settings.</p>}
     </>
   )
 }
 
-/** As in a configuration file. */
+/** Formats settings in the style of the configuration file. */
 const settingsText = (settings: TopicSettings['settings']): string =>
   Object.entries(settings)
     .map(([name, value]) => `${name} = ${JSON.stringify(value)}`)

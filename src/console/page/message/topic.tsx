@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One topic: what is stored of it, its messages one after the other, and a message to it.
+// Detail page of a topic: storage use, a message browser and a publish form.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, MeasuredTopic } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -26,7 +26,7 @@ export function TopicPage({ api, role, place, name: topic }: PageProps & { reado
       retain: fields.has('retain'),
       ...(textIn(fields, 'expiry') !== undefined && { expiry: Number(textIn(fields, 'expiry')) }),
     }
-    return acting.send(api.send('POST', '/publish', message), 'The message is published.')
+    return acting.send(api.send('POST', '/publish', message), 'The message was published.')
   }
   return (
     <>
@@ -47,22 +47,22 @@ export function TopicPage({ api, role, place, name: topic }: PageProps & { reado
         </span>
         <div class="actions">
           <a class="button" href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>
-            Who gets it
+            Subscribers
           </a>
           {may(role, 'operator') && (
             <>
               <DialogForm text="Publish" send="Publish" isMain onSend={publish}>
                 <LongField name="payload" label="Payload" rows={5} />
                 <SelectField name="qos" label="QoS" value="1" options={QOS} />
-                <Field name="expiry" label="Expires after seconds" type="number" />
-                <CheckField name="retain" label="Retain: new subscribers get it, too" />
+                <Field name="expiry" label="Message expiry (seconds)" type="number" />
+                <CheckField name="retain" label="Retain" />
               </DialogForm>
               {stored.length > 0 && (
                 <ConfirmedButton
                   text="Delete messages"
                   question={`Delete all stored messages of ${topic}?`}
-                  explanation="Clients that have not got them yet never will. The retained message stays."
-                  onConfirmed={() => void acting.act(() => api.remove(`/topics/${name}`), 'The messages are deleted.')}
+                  explanation="Undelivered messages will be lost. The retained message is kept."
+                  onConfirmed={() => void acting.act(() => api.remove(`/topics/${name}`), 'The messages were deleted.')}
                 />
               )}
             </>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics of stored messages, those that are busiest now, and the settings of topics.
+// The Topics page, with tabs for stored topics, busiest topics and topic settings.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
 import type { ListAnswer, Topic, TopicFlow } from '../../api/answers.ts'
@@ -51,14 +51,14 @@ export const TopicLink = ({ topic }: { readonly topic: string }) => (
   </a>
 )
 
-/** What people write while they search: a topic stands for those below it, too. */
+/** Turns search text into a topic filter. Text without wildcards also matches its subtopics. */
 export const filterOf = (text: string | undefined): string | undefined =>
   text === undefined || /[+#]/.test(text) ? text : `${text.replace(/\/$/, '')}/#`
 
 const COLUMNS: readonly Column<Topic>[] = [
   { title: 'Topic', kind: 'name', show: ({ topic }) => <TopicLink topic={topic} /> },
   { title: 'Storage', isWide: true, show: ({ storage }) => storage },
-  { title: 'Log', kind: 'number', isWide: true, show: ({ log, model }) => `${log}${model === 'independent' ? ', its own' : ''}` },
+  { title: 'Log', kind: 'number', isWide: true, show: ({ log, model }) => `${log}${model === 'independent' ? ', dedicated' : ''}` },
   { title: 'Last offset', kind: 'number', show: ({ lastOffset }) => formatCount(lastOffset) },
 ]
 
@@ -72,7 +72,7 @@ function Stored({ api, place: { query } }: PageProps) {
         page={page}
         keyOf={({ topic, log }) => `${log} ${topic}`}
         columns={COLUMNS}
-        empty={query.has('text') ? 'No stored topic fits.' : 'No message is stored. Those of QoS 0 are passed on without being kept.'}
+        empty={query.has('text') ? 'No matching topics.' : 'There are no stored messages. QoS 0 messages are delivered without being stored.'}
         path={PATH}
         place={query}
       />
@@ -88,7 +88,7 @@ const FLOW_COLUMNS: readonly Column<TopicFlow>[] = [
 const SECONDS = 3
 const SHOWN_MAX = 50
 
-/** Only when somebody asks: while topics are measured, every message is looked at. */
+/** Measures only on request, because the broker inspects every message during a measurement. */
 function Busiest({ api }: PageProps) {
   const [found, setFound] = useState<ListAnswer<TopicFlow>>()
   const [failure, setFailure] = useState<Error>()
@@ -109,7 +109,7 @@ function Busiest({ api }: PageProps) {
         <button type="button" class="main" disabled={isBusy} onClick={() => void measure()}>
           {isBusy ? 'Measuring …' : `Measure for ${SECONDS} seconds`}
         </button>
-        <span class="muted">Counts all messages, also those of QoS 0.</span>
+        <span class="muted">Counts all messages, including QoS 0.</span>
       </div>
       <Failure of={failure} />
       <MissingNodes nodes={found?.meta?.missingNodes} />

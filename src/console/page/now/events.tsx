@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happens to clients and sessions, as it happens.
+// Live stream of client and session events.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
 import type { BrokerEvent } from '../../api/answers.ts'
@@ -14,13 +14,13 @@ import { Stream } from './stream.tsx'
 const PATH = ['events']
 const KINDS = [
   ['', 'All events'],
-  ['client_connected,client_disconnected', 'Clients come and go'],
+  ['client_connected,client_disconnected', 'Connects and disconnects'],
   ['refused', 'Refusals'],
   ['message_dropped', 'Dropped messages'],
   ['session_subscribed,session_unsubscribed', 'Subscriptions'],
   ['session_expired,session_taken_over', 'Sessions'],
 ] as const
-/** Kinds that tell of trouble. */
+/** Highlights the event kinds that indicate a problem. */
 const COLOURS: Readonly<Record<string, string>> = {
   refused: 'bad',
   message_dropped: 'warn',
@@ -36,14 +36,14 @@ export function EventsPage({ api, place: { query } }: PageProps) {
   return (
     <>
       <Title text="Events" note={`${formatCount(events.count)} since this page was opened`} />
-      <Search path={PATH} place={query} by={[['clientId', 'Client id is']]} placeholder="Only of this client id">
+      <Search path={PATH} place={query} by={[['clientId', 'Client id is']]} placeholder="Filter by client id">
         <Choice path={PATH} place={query} name="kind" label="Kind" options={KINDS} />
       </Search>
       <Stream
         followed={events}
         isPaused={isPaused}
         onPause={() => setPaused(!isPaused)}
-        empty="Nothing has happened so far. Events appear here as they come."
+        empty="No events yet. New events appear here."
         show={({ time, kind, clientId, node, details }) => (
           <>
             <time class="muted">{formatClock(time)}</time>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client of MQTT, to try out what others see: subscribes, publishes, and shows what comes.
+// An in-browser MQTT client for testing subscriptions, publishing and permissions.
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
@@ -25,21 +25,21 @@ const SHOWN_MAX = 200
 export function MqttClientPage({ api, role }: PageProps) {
   const node = usePolled('node', 60_000, () => api.get<NodeAnswer>('/node'))
   const client = useMqttClient(api)
-  if (!may(role, 'operator')) return <p class="empty">The MQTT client takes the role operator, as publishing does.</p>
+  if (!may(role, 'operator')) return <p class="empty">The MQTT client requires the operator role.</p>
   if (node.value && !node.value.addresses.some((address) => address.startsWith('ws ')))
     return (
       <>
         <Title text="MQTT client" />
         <p class="empty">
-          This node has no listener for WebSocket, which a browser needs. Set <code>mqtt.ws_port = 8083</code> in the configuration and
-          start the node again.
+          This node has no WebSocket listener, which a browser needs. Set <code>mqtt.ws_port = 8083</code> in the configuration and
+          restart the node.
         </p>
       </>
     )
   const isOpen = client.state === 'open'
   return (
     <>
-      <Title text="MQTT client" note="Sees and may do what a client of this user does">
+      <Title text="MQTT client" note="Connects as a regular client, subject to ACL rules">
         <span class={`pill ${isOpen ? 'good' : ''}`}>{isOpen ? 'Connected' : 'Not connected'}</span>
         {isOpen && (
           <button type="button" onClick={client.disconnect}>
@@ -57,7 +57,7 @@ export function MqttClientPage({ api, role }: PageProps) {
         <ConnectForm client={client} />
       )}
       {client.received.length > 0 && <ReceivedList messages={client.received} />}
-      {isOpen && client.received.length === 0 && <p class="empty">Messages appear here as they come.</p>}
+      {isOpen && client.received.length === 0 && <p class="empty">Received messages appear here.</p>}
     </>
   )
 }
@@ -67,7 +67,7 @@ interface Client {
   readonly problem: Error | undefined
   /** The newest first. */
   readonly received: readonly Received[]
-  /** That are subscribed to. */
+  /** The active subscriptions. */
   readonly filters: readonly string[]
   readonly connect: (fields: FormData) => Promise<void>
   readonly subscribe: (fields: FormData) => Promise<void>
@@ -88,7 +88,7 @@ function useMqttClient(api: AdminApi): Client {
       const number = (before[0]?.number ?? 0) + 1
       return [{ ...message, number, time: new Date().toISOString() }, ...before].slice(0, SHOWN_MAX)
     })
-  /** What the broker refuses is told above the forms. */
+  /** Runs an action and shows its error, if any, above the forms. */
   const attempt = async (action: () => Promise<void> | undefined): Promise<void> => {
     setProblem(undefined)
     try {
@@ -139,7 +139,7 @@ function useMqttClient(api: AdminApi): Client {
   }
 }
 
-/** The form stays as it is, so that it can be sent again. */
+/** A submit handler that leaves the form filled in, so it can be resubmitted. */
 const sendsTo =
   (action: (fields: FormData) => Promise<void>) =>
   (event: TargetedSubmitEvent<HTMLFormElement>): void => {
@@ -217,7 +217,7 @@ const ReceivedList = ({ messages }: { readonly messages: readonly Received[] }) 
   </ol>
 )
 
-/** As text where it is text, as the admin API shows it. */
+/** Decodes a payload as UTF-8, falling back to hex. */
 function payloadOf(bytes: Uint8Array): Payload {
   const common = { payloadBytes: bytes.length }
   try {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Values of a stream as lines, the newest above. Whoever reads may hold them still.
+// Renders an event stream, newest first, with buttons to pause and clear it.
 import type { ComponentChildren } from 'preact'
 import { useRef } from 'preact/hooks'
 import type { Followed } from '../../api/followed.ts'
@@ -22,13 +22,13 @@ export function Stream<T>({ followed, isPaused, onPause, empty, show }: StreamPr
       <Failure of={followed.failure} />
       <div class="line">
         <button type="button" aria-pressed={isPaused} onClick={onPause}>
-          {isPaused ? 'Go on' : 'Hold still'}
+          {isPaused ? 'Resume' : 'Pause'}
         </button>
         <button type="button" onClick={followed.clear}>
           Clear
         </button>
         <span class="muted" role="status">
-          {followed.state === 'open' ? (isPaused ? 'Held still' : 'Follows') : followed.state === 'ended' ? 'Ended' : ''}
+          {followed.state === 'open' ? (isPaused ? 'Paused' : 'Live') : followed.state === 'ended' ? 'Ended' : ''}
         </span>
       </div>
       {values.length === 0 ? (

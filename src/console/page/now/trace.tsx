@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The packets of a client as they come and go.
+// Live trace of MQTT packets, filtered by client id, address or topic.
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
@@ -32,10 +32,10 @@ export function TracePage({ api, role, place: { query } }: PageProps) {
     })
     location.hash = linkTo(['trace'], new URLSearchParams(given))
   }
-  if (!isAllowed) return <p class="empty">A trace takes the role operator.</p>
+  if (!isAllowed) return <p class="empty">Tracing requires the operator role.</p>
   return (
     <>
-      <Title text="Trace" note="Packets as they come and go, for 5 minutes. Passwords and wills are left out" />
+      <Title text="Trace" note="Shows live packets for 5 minutes. Passwords and will messages are omitted" />
       <form key={String(query)} class="panel question" onSubmit={begin}>
         <TraceField name="clientId" label="Client id" value={asked.clientId} />
         <TraceField name="address" label="Address" value={asked.address} />
@@ -49,7 +49,7 @@ export function TracePage({ api, role, place: { query } }: PageProps) {
           followed={packets}
           isPaused={isPaused}
           onPause={() => setPaused(!isPaused)}
-          empty="No packet so far. Those of a connected client appear with its next one."
+          empty="No packets yet. A connected client appears with its next packet."
           show={(packet) => <Packet packet={packet} />}
         />
       )}
@@ -71,9 +71,9 @@ function Packet({ packet }: { readonly packet: TracedPacket }) {
     <>
       <time class="muted">{formatClock(time)}</time>
       {lost !== undefined ? (
-        <span class="warn">{lost} packets came too fast, and are left out</span>
+        <span class="warn">{lost} packets omitted: the trace could not keep up</span>
       ) : silentNode !== undefined ? (
-        <span class="bad">node {silentNode} does not answer</span>
+        <span class="bad">node {silentNode} is unreachable</span>
       ) : (
         <>
           <span>
@@ -89,7 +89,7 @@ function Packet({ packet }: { readonly packet: TracedPacket }) {
               {[
                 qos !== undefined && `QoS ${qos}`,
                 packetId !== undefined && `id ${packetId}`,
-                packet.duplicate === true && 'again',
+                packet.duplicate === true && 'duplicate',
                 packet.retain === true && 'retained',
                 ...codes.map((code) => `code 0x${code.toString(16).padStart(2, '0')}`),
               ]

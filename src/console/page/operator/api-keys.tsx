@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys by which programs use the admin API.
+// Lists, creates and deletes API keys.
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ApiKey, ListAnswer } from '../../api/answers.ts'
@@ -17,7 +17,7 @@ import { RoleField } from './role-field.tsx'
 export function ApiKeys({ api }: PageProps) {
   const keys = usePolled('api-keys', 10_000, () => api.get<ListAnswer<ApiKey>>('/api-keys'))
   const acting = useActing(() => keys.askNow())
-  /** What a program sends, of the key that was made last. The node does not know it any more. */
+  /** The credential of the key just created. The node cannot show it again. */
   const [secret, setSecret] = useState('')
   const create = async (fields: FormData): Promise<void> => {
     const expires = textIn(fields, 'expires')
@@ -28,17 +28,17 @@ export function ApiKeys({ api }: PageProps) {
       ...(expires !== undefined && { expiresAt: new Date(expires).toISOString() }),
     }
     const made = api.send<{ readonly secret: string }>('POST', '/api-keys', key)
-    await acting.send(made, `The key ${key.name} is made. Keep what its program sends now: it is shown once.`)
+    await acting.send(made, `The key ${key.name} was created. Copy the secret now: it is shown only once.`)
     setSecret(`${key.name}:${(await made).secret}`)
   }
   const remove = (name: string): void => {
     setSecret('')
-    void acting.act(() => api.remove(`/api-keys/${segmentOf(name)}`), `The key ${name} is deleted.`)
+    void acting.act(() => api.remove(`/api-keys/${segmentOf(name)}`), `The key ${name} was deleted.`)
   }
   const columns: readonly Column<ApiKey>[] = [
     { title: 'Key', kind: 'text', show: ({ name }) => name },
     { title: 'Role', show: ({ role }) => role },
-    { title: 'Good until', show: ({ expiresAt }) => (expiresAt === undefined ? 'it is deleted' : formatTime(expiresAt)) },
+    { title: 'Expires', show: ({ expiresAt }) => (expiresAt === undefined ? 'never' : formatTime(expiresAt)) },
     { title: 'Description', kind: 'text', isWide: true, show: ({ description }) => description },
     { title: 'Created', isWide: true, show: ({ createdAt }) => formatTime(createdAt) },
     {
@@ -47,7 +47,7 @@ export function ApiKeys({ api }: PageProps) {
         <ConfirmedButton
           text="Delete"
           question={`Delete the key ${name}?`}
-          explanation="Programs that use it are refused at once."
+          explanation="Applications that use it lose access immediately."
           onConfirmed={() => remove(name)}
         />
       ),
@@ -60,9 +60,9 @@ export function ApiKeys({ api }: PageProps) {
           <Field name="name" label="Name" isRequired placeholder="grafana" />
           <RoleField isOfKey />
           <Field name="description" label="Description" />
-          <Field name="expires" label="Good until" type="datetime-local" note="Left empty: until it is deleted" />
+          <Field name="expires" label="Expires" type="datetime-local" note="Leave empty for no expiry" />
         </DialogForm>
-        <span class="muted">For programs.</span>
+        <span class="muted">Credentials for scripts and applications.</span>
       </div>
       <Outcome of={acting} />
       {secret !== '' && <pre class="payload">Authorization: Bearer {secret}</pre>}
@@ -70,7 +70,7 @@ export function ApiKeys({ api }: PageProps) {
       {keys.value && keys.value.data.length > 0 && (
         <Table label="API keys" entries={keys.value.data} keyOf={({ name }) => name} columns={columns} />
       )}
-      {keys.value?.data.length === 0 && <p class="empty">No program has a key.</p>}
+      {keys.value?.data.length === 0 && <p class="empty">There are no API keys.</p>}
     </>
   )
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who may use this console and the admin API.
+// The Operators page: accounts and API keys for the console and the admin API.
 import { useActing } from '../../part/act.ts'
 import { DialogForm, Field, PasswordOwner } from '../../part/dialog-form.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
@@ -17,15 +17,15 @@ export function OperatorsPage(props: PageProps) {
   const acting = useActing(() => undefined)
   const changePassword = (fields: FormData): Promise<unknown> => {
     const passwords = { oldPassword: fields.get('old'), newPassword: fields.get('new') }
-    return acting.send(api.send('PUT', '/me/password', passwords), 'Your password is changed.')
+    return acting.send(api.send('PUT', '/me/password', passwords), 'Your password was changed.')
   }
   return (
     <>
-      <Title text="Operators" note="Who may use this console and the API">
+      <Title text="Operators" note="Accounts for the console and the admin API">
         <DialogForm text="Change my password" send="Change" onSend={changePassword}>
           <PasswordOwner name={username} />
           <Field name="old" label="Old password" type="password" isRequired />
-          <Field name="new" label="New password" type="password" isRequired note="At least 8 characters. You log in again with it" />
+          <Field name="new" label="New password" type="password" isRequired note="At least 8 characters. You will need to log in again" />
         </DialogForm>
       </Title>
       <Outcome of={acting} />
@@ -35,7 +35,7 @@ export function OperatorsPage(props: PageProps) {
           {tabIn(place.query, TABS) === 'api-keys' ? <ApiKeys {...props} /> : <Operators {...props} />}
         </>
       ) : (
-        <p class="empty">Operators and API keys are shown to the role admin only.</p>
+        <p class="empty">Viewing operators and API keys requires the admin role.</p>
       )}
     </>
   )

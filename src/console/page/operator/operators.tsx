@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// People who may use the admin API.
+// Lists and edits operator accounts.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, Operator } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -18,12 +18,12 @@ export function Operators({ api }: PageProps) {
   const acting = useActing(() => operators.askNow())
   const create = (fields: FormData): Promise<unknown> => {
     const operator = { username: textIn(fields, 'username') ?? '', password: fields.get('password'), role: fields.get('role') }
-    return acting.send(api.send('POST', '/operators', operator), `${operator.username} may log in.`)
+    return acting.send(api.send('POST', '/operators', operator), `${operator.username} was created.`)
   }
   const change = (username: string, fields: FormData): Promise<unknown> => {
     const password = fields.get('password')
     const changed = { role: fields.get('role'), ...(password !== '' && { password }) }
-    return acting.send(api.send('PUT', `/operators/${segmentOf(username)}`, changed), `${username} is changed.`)
+    return acting.send(api.send('PUT', `/operators/${segmentOf(username)}`, changed), `${username} was updated.`)
   }
   const columns: readonly Column<Operator>[] = [
     { title: 'Operator', kind: 'text', show: ({ username }) => username },
@@ -37,13 +37,13 @@ export function Operators({ api }: PageProps) {
             <p>{username}</p>
             <PasswordOwner name={username} />
             <RoleField value={role} />
-            <Field name="password" label="New password" type="password" note="Left empty: it stays" />
+            <Field name="password" label="New password" type="password" note="Leave empty to keep the current password" />
           </DialogForm>
           <ConfirmedButton
             text="Delete"
             question={`Delete the operator ${username}?`}
-            explanation="Their login ends at once."
-            onConfirmed={() => void acting.act(() => api.remove(`/operators/${segmentOf(username)}`), `${username} is deleted.`)}
+            explanation="They will be logged out immediately."
+            onConfirmed={() => void acting.act(() => api.remove(`/operators/${segmentOf(username)}`), `${username} was deleted.`)}
           />
         </span>
       ),
@@ -57,7 +57,7 @@ export function Operators({ api }: PageProps) {
           <Field name="password" label="Password" type="password" isRequired note="At least 8 characters" />
           <RoleField />
         </DialogForm>
-        <span class="muted">Operators are no users of MQTT.</span>
+        <span class="muted">Operators are separate from MQTT and Kafka users.</span>
       </div>
       <Outcome of={acting} />
       <Failure of={operators.failure} />

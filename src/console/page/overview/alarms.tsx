@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What somebody should look at: alarms of all nodes, and why a node is not well.
+// One list of all alarms, readiness failures and warnings in the cluster, most severe first.
 import type { Alarm, MemberAnswer } from '../../api/answers.ts'
 import { formatSince, formatTime } from '../../part/format.ts'
 
@@ -43,9 +43,9 @@ const concernOf = ({ node, severity, message, raisedAt }: Alarm): Concern => ({
   since: raisedAt,
 })
 
-/** An alarm is among the warnings of its node, too, behind the name of a component. */
+/** A node repeats its alarms as warnings, prefixed with a component name; those duplicates are skipped. */
 function concernsOf({ nodeId: node, answers, reasons = [], warnings = [] }: MemberAnswer, alarms: readonly Alarm[]): readonly Concern[] {
-  if (!answers) return [{ node, colour: 'bad', text: 'does not answer' }]
+  if (!answers) return [{ node, colour: 'bad', text: 'is unreachable' }]
   const isAlarm = (warning: string): boolean =>
     alarms.some((alarm) => alarm.node === node && alarm.message.includes(warning.replace(/^[^:]*: /, '')))
   return [

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes of a cluster side by side.
+// A status card for each node of the cluster.
 import type { MemberAnswer } from '../../api/answers.ts'
 import { formatCount, formatSince } from '../../part/format.ts'
 
@@ -14,8 +14,8 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly MemberAnswer[] }
         {node.answers && (
           <dl>
             <Figure name="Connections" value={formatCount(node.connections ?? 0)} />
-            <Figure name="Leads" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
-            <Figure name="Up for" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />
+            <Figure name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
+            <Figure name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />
             <Figure name="Version" value={node.version ?? '–'} />
           </dl>
         )}
@@ -32,7 +32,7 @@ const Figure = ({ name, value }: { readonly name: string; readonly value: string
 )
 
 export function State({ node: { answers, ready, reasons = [], warnings = [] } }: { readonly node: Partial<MemberAnswer> }) {
-  if (answers === false) return <span class="pill bad">No answer</span>
+  if (answers === false) return <span class="pill bad">Unreachable</span>
   if (ready !== true)
     return (
       <span class="pill bad" title={reasons.join('\n')}>

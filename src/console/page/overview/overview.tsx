@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the nodes are, and what goes through them.
+// The Overview page: cluster health, traffic rates, latency and totals.
 import type { ComponentChildren } from 'preact'
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { Alarm, Latency, ListAnswer, MemberAnswer, NodeAnswer, StatsAnswer } from '../../api/answers.ts'
@@ -31,7 +31,7 @@ export function OverviewPage({ api, traffic }: OverviewProps) {
       <div class="title">
         <h1>Overview</h1>
         {node.failure ? (
-          <span class="pill bad">No answer</span>
+          <span class="pill bad">Unreachable</span>
         ) : (
           nodes.value && alarms.value && <Health nodes={members} alarms={alarms.value} />
         )}
@@ -72,8 +72,8 @@ function Flow({ stats, rates }: Traffic) {
         <Figure name="Dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
         {stats.latency && (
           <>
-            <LatencyFigure name="Until stored" latency={stats.latency.acknowledged} />
-            <LatencyFigure name="Until delivered" latency={stats.latency.delivered} />
+            <LatencyFigure name="Ack latency" latency={stats.latency.acknowledged} />
+            <LatencyFigure name="Delivery latency" latency={stats.latency.delivered} />
           </>
         )}
       </dl>
@@ -108,7 +108,7 @@ function Flow({ stats, rates }: Traffic) {
 
 interface FigureProps {
   readonly name: string
-  /** Undefined until it is known. */
+  /** Undefined until the first measurement. */
   readonly value: ComponentChildren
   readonly unit?: string
   readonly note?: string
@@ -125,24 +125,24 @@ const Figure = ({ name, value, unit, note, isBad = false }: FigureProps) => (
   </div>
 )
 
-/** 95 of 100 messages take no longer. */
+/** Shows the 95th percentile, with the others in a tooltip. */
 function LatencyFigure({ name, latency: { p50Ms, p95Ms, p99Ms } }: { readonly name: string; readonly latency: Latency }) {
-  if (p95Ms === undefined) return <Figure name={name} value={undefined} note="No message in the last minute" />
-  const note = `Of the last minute: half of the messages within ${p50Ms} ms, 95 of 100 within ${p95Ms} ms, 99 of 100 within ${p99Ms} ms`
+  if (p95Ms === undefined) return <Figure name={name} value={undefined} note="No messages in the last minute" />
+  const note = `Last minute: p50 ${p50Ms} ms, p95 ${p95Ms} ms, p99 ${p99Ms} ms`
   return <Figure name={name} value={p95Ms < 10 ? p95Ms.toFixed(1) : formatCount(Math.round(p95Ms))} unit="ms p95" note={note} />
 }
 
 const Counts = ({ stats }: { readonly stats: StatsAnswer }) => (
   <section class="panel">
-    <h2>Counts</h2>
+    <h2>Totals</h2>
     <Facts
       rows={[
-        ['Sessions', formatCount(stats.sessions), 'also of clients that are away'],
+        ['Sessions', formatCount(stats.sessions), 'including offline sessions'],
         ['Subscriptions', formatCount(stats.subscriptions), 'of connected clients'],
         ['Retained messages', formatCount(stats.retained)],
-        ['Messages in', formatCount(stats.messages.received), 'since the start'],
-        ['Messages out', formatCount(stats.messages.sent), 'since the start'],
-        ['Messages dropped', formatCount(stats.messages.dropped), 'since the start'],
+        ['Messages in', formatCount(stats.messages.received), 'since startup'],
+        ['Messages out', formatCount(stats.messages.sent), 'since startup'],
+        ['Messages dropped', formatCount(stats.messages.dropped), 'since startup'],
       ]}
     />
   </section>
@@ -150,14 +150,14 @@ const Counts = ({ stats }: { readonly stats: StatsAnswer }) => (
 
 const AboutNode = ({ node, isOneOfSeveral }: { readonly node: NodeAnswer; readonly isOneOfSeveral: boolean }) => (
   <section class="panel">
-    <h2>{isOneOfSeveral ? 'The node that answers' : 'Node'}</h2>
+    <h2>{isOneOfSeveral ? 'This node' : 'Node'}</h2>
     <Facts
       rows={[
         ['Version', node.version],
         ['Node', String(node.nodeId)],
         ['Roles', node.roles.join(', ')],
-        ['Up for', formatSince(node.startedAt), `since ${formatTime(node.startedAt)}`],
-        ['Listens on', node.addresses.join('\n')],
+        ['Uptime', formatSince(node.startedAt), `since ${formatTime(node.startedAt)}`],
+        ['Listeners', node.addresses.join('\n')],
       ]}
     />
   </section>

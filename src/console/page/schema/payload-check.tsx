@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tries whether a payload fits a schema. Nothing is published.
+// Form that validates a sample payload against a schema without publishing it.
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
@@ -7,7 +7,7 @@ import { LongField } from '../../part/dialog-form.tsx'
 
 interface PayloadCheckProps {
   readonly api: AdminApi
-  /** Of the schema. */
+  /** The schema's API path. */
   readonly path: string
   readonly type: string
 }
@@ -19,7 +19,7 @@ interface Verdict {
 
 export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
   const [verdict, setVerdict] = useState<Verdict>()
-  /** Those of other languages are no text. */
+  /** Avro and Protobuf payloads are binary and are entered as base64. */
   const isText = type === 'json'
   const check = async (event: TargetedSubmitEvent<HTMLFormElement>): Promise<void> => {
     event.preventDefault()
@@ -33,7 +33,7 @@ export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
   }
   return (
     <form class="panel fields" onSubmit={(event) => void check(event)}>
-      <h2>Try a payload</h2>
+      <h2>Validate a payload</h2>
       <LongField
         name="payload"
         label={isText ? 'Payload' : 'Payload in base64'}
@@ -42,7 +42,7 @@ export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
       />
       <div role="status">
         {verdict !== undefined && (
-          <p class={`notice ${verdict.fits ? 'good' : 'bad'}`}>{verdict.fits ? 'It fits.' : `It does not fit: ${verdict.problem}`}</p>
+          <p class={`notice ${verdict.fits ? 'good' : 'bad'}`}>{verdict.fits ? 'The payload is valid.' : `Invalid payload: ${verdict.problem}`}</p>
         )}
       </div>
       <div class="choices">

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Creates a schema, or adds a version of one. What is wrong with it, or how it breaks with the version before, is said below its text.
+// Form that creates a schema or adds a version, showing syntax and compatibility errors inline.
 import { useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { SchemaVersion } from '../../api/answers.ts'
@@ -12,7 +12,7 @@ interface SchemaFormProps {
   readonly api: AdminApi
   readonly acting: Acting
   readonly text: string
-  /** The newest version of a schema that gets another one. */
+  /** The latest version, when adding to an existing schema. */
   readonly before?: SchemaVersion & { readonly name: string }
 }
 
@@ -25,7 +25,7 @@ export function SchemaForm({ api, acting, text, before }: SchemaFormProps) {
     const isNew = version !== before?.version
     await acting.send(
       added,
-      isNew ? `Version ${version} of ${name} is in force.` : `Version ${version} says the same: nothing has changed.`,
+      isNew ? `Version ${version} of ${name} is active.` : `Version ${version} is identical, so nothing changed.`,
     )
     if (before === undefined) location.hash = linkTo(['schemas', name])
   }
@@ -34,8 +34,8 @@ export function SchemaForm({ api, acting, text, before }: SchemaFormProps) {
       {before === undefined && <Field name="name" label="Name" placeholder="reading" isRequired />}
       {before === undefined && (
         <label class="field">
-          <span>Language</span>
-          <select aria-label="Language" value={type} onChange={(event) => setType(event.currentTarget.value)}>
+          <span>Format</span>
+          <select aria-label="Format" value={type} onChange={(event) => setType(event.currentTarget.value)}>
             {SCHEMA_TYPES.map(([value, words]) => (
               <option key={value} value={value}>
                 {words}

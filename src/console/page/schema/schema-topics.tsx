@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics that have a schema. They get it by settings of topics, which may say more than that.
+// Lists and edits a schema's topic bindings. A binding is part of a topic settings entry, which can hold other settings too.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, Role, SchemaTopics, TopicSettings } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -20,7 +20,7 @@ interface SchemaTopicsPanelProps {
 }
 
 export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaTopicsPanelProps) {
-  // Asked for again when the topics have changed.
+  // The key includes the bindings, so a change triggers a reload.
   const settings = usePolled(`schema-topics ${JSON.stringify(topics)}`, 10_000, () => api.get<ListAnswer<TopicSettings>>('/topic-settings'))
   const all = settings.value?.data ?? []
   const change = ({ name, order }: Pick<TopicSettings, 'name' | 'order'>, values: TopicSettings['settings']): Promise<unknown> =>
@@ -30,9 +30,9 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
     const known = all.find((one) => one.settings['filter'] === filter)
     const place = known ?? { name: freeName(schema, all), order: 0 }
     const values = { ...known?.settings, filter, schema, on_invalid: fields.get('onInvalid') }
-    return acting.send(change(place, values), `Messages of ${filter} are checked.`)
+    return acting.send(change(place, values), `Messages on ${filter} are now validated.`)
   }
-  /** What else the settings say stays in force. */
+  /** Removes the binding but keeps the entry's other settings. */
   const release = (one: TopicSettings): Promise<unknown> => {
     const { schema: _, on_invalid: __, ...rest } = one.settings
     return Object.keys(rest).length > 1 ? change(one, rest) : api.remove(`/topic-settings/${segmentOf(one.name)}`)
@@ -40,7 +40,7 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
   return (
     <section class="panel">
       <h2>Topics</h2>
-      {topics.length === 0 && <p class="muted">No topic has this schema, so nothing is checked yet.</p>}
+      {topics.length === 0 && <p class="muted">No topic uses this schema yet.</p>}
       {topics.length > 0 && (
         <ul class="filters" aria-label="Topics">
           {topics.map((one) => {
@@ -52,9 +52,9 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
                 {own !== undefined && may(role, 'operator') && (
                   <ConfirmedButton
                     text="Remove"
-                    question={`No longer check messages of ${one.filter}?`}
-                    explanation="Their payloads may then be anything. The schema stays."
-                    onConfirmed={() => void acting.act(() => release(own), `Messages of ${one.filter} are not checked any more.`)}
+                    question={`Stop validating messages on ${one.filter}?`}
+                    explanation="Any payload will be accepted. The schema is kept."
+                    onConfirmed={() => void acting.act(() => release(own), `Messages on ${one.filter} are no longer validated.`)}
                   />
                 )}
               </li>
@@ -70,10 +70,10 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
               name="filter"
               label="Topics"
               placeholder="plant/#"
-              note="A topic filter. Of several settings that match a topic the first counts alone, and those of the configuration file come last"
+              note="A topic filter. Only the first matching topic settings entry applies, and the configuration file comes last"
               isRequired
             />
-            <SelectField name="onInvalid" label="A message that does not fit" options={ON_INVALID} />
+            <SelectField name="onInvalid" label="An invalid message" options={ON_INVALID} />
           </DialogForm>
         </div>
       )}
@@ -92,13 +92,13 @@ function TopicsText({ schema, topics: { filter, onInvalid } }: TopicsTextProps) 
     <div>
       <code>{filter}</code>
       <div class="muted small">
-        What does not fit {onInvalid === 'dead-letter' ? <a href={linkTo(['topics', `$dlq/schema/${schema}`])}>{fate}</a> : fate}
+        An invalid message {onInvalid === 'dead-letter' ? <a href={linkTo(['topics', `$dlq/schema/${schema}`])}>{fate}</a> : fate}
       </div>
     </div>
   )
 }
 
-/** For settings of topics that are new: the name of the schema, with a number when it is taken. */
+/** Names a new topic settings entry after the schema, with a numeric suffix if that is taken. */
 function freeName(schema: string, all: readonly TopicSettings[]): string {
   const base = schema.slice(0, 120)
   const names = [base, ...all.map((_, at) => `${base}-${at + 2}`)]

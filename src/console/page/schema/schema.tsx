@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One schema: its topics, a payload to try, and its versions.
+// Detail page of a schema: topic bindings, payload validation and versions.
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import type { SchemaAnswer, SchemaVersion } from '../../api/answers.ts'
@@ -25,9 +25,9 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
   const { data: versions = [], meta } = schema.value ?? {}
   const [newest] = versions
   const setRule = (fields: FormData): Promise<unknown> =>
-    acting.send(api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }), 'The rule is in force.')
+    acting.send(api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }), 'The compatibility level was saved.')
   const remove = (version: number): void =>
-    void acting.act(() => api.remove(`${path}/versions/${version}`), `Version ${version} is deleted.`)
+    void acting.act(() => api.remove(`${path}/versions/${version}`), `Version ${version} was deleted.`)
   return (
     <>
       <p class="way">
@@ -41,7 +41,7 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
       <Outcome of={acting} />
       <Failure of={schema.failure} />
       {schema.value === null && <p class="empty">There is no schema with this name.</p>}
-      {meta?.problem !== undefined && <p class="notice warn">Payloads are not checked: {meta.problem}</p>}
+      {meta?.problem !== undefined && <p class="notice warn">Payloads are not validated: {meta.problem}</p>}
       {meta && newest && (
         <>
           <div class="columns">
@@ -50,9 +50,9 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
           </div>
           <div class="line">
             <h2>Versions</h2>
-            <span class="muted">A payload has to fit one of them. New ones {wordsOf(meta.compatibility, COMPATIBILITIES)}.</span>
+            <span class="muted">A payload must match at least one version. New versions {wordsOf(meta.compatibility, COMPATIBILITIES)}.</span>
             {isAdmin && (
-              <DialogForm text="Change the rule" send="Change" onSend={setRule}>
+              <DialogForm text="Change compatibility" send="Change" onSend={setRule}>
                 <SelectField name="compatibility" label="New versions" options={COMPATIBILITIES} value={meta.compatibility} />
               </DialogForm>
             )}
@@ -66,11 +66,11 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
 
 interface VersionsProps {
   readonly versions: readonly SchemaVersion[]
-  /** Undefined for those who may not. */
+  /** Undefined if the user lacks permission to delete versions. */
   readonly onRemove: ((version: number) => void) | undefined
 }
 
-/** The newest is open. */
+/** The latest version starts expanded. */
 function Versions({ versions, onRemove }: VersionsProps) {
   const [chosen, setChosen] = useState<number>()
   const open = chosen ?? versions[0]?.version
@@ -91,7 +91,7 @@ function Versions({ versions, onRemove }: VersionsProps) {
                 <ConfirmedButton
                   text="Delete"
                   question={`Delete version ${version}?`}
-                  explanation="Payloads that fit this version only do not fit the schema any more."
+                  explanation="Payloads that match only this version will become invalid."
                   onConfirmed={() => onRemove(version)}
                 />
               )}

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the payloads of some topics have to look like: all schemas, and for which topics they are.
+// Lists payload schemas and the topics that use them.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListAnswer, SchemaSummary } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
@@ -32,8 +32,8 @@ export function SchemasPage({ api, role }: PageProps) {
                   <ConfirmedButton
                     text="Delete"
                     question={`Delete the schema ${name}?`}
-                    explanation="All its versions are gone. No topic has it."
-                    onConfirmed={() => void acting.act(() => api.remove(`/schemas/${segmentOf(name)}`), `${name} is deleted.`)}
+                    explanation="All its versions will be deleted. No topic uses it."
+                    onConfirmed={() => void acting.act(() => api.remove(`/schemas/${segmentOf(name)}`), `${name} was deleted.`)}
                   />
                 </div>
               ),
@@ -44,7 +44,7 @@ export function SchemasPage({ api, role }: PageProps) {
   const all = schemas.value?.data ?? []
   return (
     <>
-      <Title text="Schemas" note="What payloads have to look like">
+      <Title text="Schemas" note="Validate message payloads">
         {isAdmin && <SchemaForm api={api} acting={acting} text="Add a schema" />}
       </Title>
       <Outcome of={acting} />
@@ -59,7 +59,7 @@ export function SchemasPage({ api, role }: PageProps) {
         />
       )}
       <Beginning of={schemas.value} />
-      {schemas.value && all.length === 0 && <p class="empty">There are no schemas: payloads may be anything.</p>}
+      {schemas.value && all.length === 0 && <p class="empty">There are no schemas, so any payload is accepted.</p>}
     </>
   )
 }
@@ -75,9 +75,9 @@ const topicsText = ({ topics, problem }: SchemaSummary) => (
     {topics.length === 0 && <span class="muted">none yet</span>}
     {topics.map(({ filter, onInvalid }) => (
       <div key={filter}>
-        <code>{filter}</code> <span class="muted">what does not fit {wordsOf(onInvalid, ON_INVALID)}</span>
+        <code>{filter}</code> <span class="muted">an invalid message {wordsOf(onInvalid, ON_INVALID)}</span>
       </div>
     ))}
-    {problem !== undefined && <div class="bad">Not checked: {problem}</div>}
+    {problem !== undefined && <div class="bad">Not validated: {problem}</div>}
   </>
 )

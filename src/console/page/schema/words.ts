@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What schemas can say, in words: their languages, what becomes of messages that do not fit, and what new versions must fit.
+// Labels and examples for schema formats, invalid-message policies and compatibility levels.
 import { indented, isJson } from '../../api/exact-json.ts'
 
 export const SCHEMA_TYPES = [
@@ -8,14 +8,14 @@ export const SCHEMA_TYPES = [
   ['protobuf', 'Protobuf'],
 ] as const
 
-/** What a schema is written in. */
+/** Input hint for each format. */
 export const FORMS: Readonly<Record<string, string>> = {
-  json: 'Of draft 6, draft 7, 2019-09 or 2020-12',
-  avro: 'A type in JSON',
+  json: 'Draft 6, draft 7, 2019-09 or 2020-12',
+  avro: 'An Avro schema in JSON',
   protobuf: 'A .proto file. Its first message is the payload',
 }
 
-/** Shown in an empty field. */
+/** Placeholder text for each format. */
 export const EXAMPLES: Readonly<Record<string, string>> = {
   json: '{\n  "type": "object",\n  "required": ["temp"],\n  "properties": { "temp": { "type": "number" } }\n}',
   avro: '{\n  "type": "record", "name": "Reading",\n  "fields": [{ "name": "temp", "type": "double" }]\n}',
@@ -23,26 +23,26 @@ export const EXAMPLES: Readonly<Record<string, string>> = {
 }
 
 export const ON_INVALID = [
-  ['reject', 'is refused'],
-  ['drop', 'is dropped, and nobody is told'],
-  ['disconnect', 'ends the connection of its client'],
-  ['dead-letter', 'goes to the dead letters'],
-  ['count', 'is published all the same, and counted'],
+  ['reject', 'is rejected'],
+  ['drop', 'is silently dropped'],
+  ['disconnect', 'disconnects its publisher'],
+  ['dead-letter', 'goes to the dead-letter topic'],
+  ['count', 'is counted and published anyway'],
 ] as const
 
 export const COMPATIBILITIES = [
-  ['backward', 'must accept what the one before accepts'],
-  ['forward', 'must be readable by those who know the one before'],
-  ['full', 'must accept what the one before accepts, and be readable by those who know it'],
-  ['backward-transitive', 'must accept what any earlier one accepts'],
-  ['forward-transitive', 'must be readable by those who know any earlier one'],
-  ['full-transitive', 'must accept what any earlier one accepts, and be readable by those who know it'],
-  ['none', 'may say anything'],
+  ['backward', 'must be backward compatible with the previous version'],
+  ['forward', 'must be forward compatible with the previous version'],
+  ['full', 'must be fully compatible with the previous version'],
+  ['backward-transitive', 'must be backward compatible with all earlier versions'],
+  ['forward-transitive', 'must be forward compatible with all earlier versions'],
+  ['full-transitive', 'must be fully compatible with all earlier versions'],
+  ['none', 'are not checked for compatibility'],
 ] as const
 
-/** The value itself when there are no words for it. */
+/** Falls back to the raw value if it has no label. */
 export const wordsOf = (value: string, all: readonly (readonly [value: string, words: string])[]): string =>
   all.find(([one]) => one === value)?.[1] ?? value
 
-/** JSON that stands in one line, in several; other text as it is. */
+/** Pretty-prints single-line JSON and leaves other text unchanged. */
 export const readable = (schema: string): string => (!schema.includes('\n') && isJson(schema) ? indented(schema) : schema)
