@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers begin one in each turn of the loop, whatever they are, so that a flood of requests delays nobody else on the node for longer than one answer
-// takes. A request that was sent ahead waits for the answer to the one before, so that no peer gets more turns than others.
+// Starts at most one HTTP request per event-loop turn, so a flood delays other work on the node by no more than one handler. Pipelined
+// requests wait for the previous response, so no connection gets more turns than the others.
 import type { LoopShare } from '#base/pace/loop-share'
 
-/** Hardly any client sends several requests ahead; the connection of one that sends more ends. */
+/** Pipelining is rare; a connection that queues more requests than this is closed. */
 const WAITING_MAX = 8
 
 interface Peer {
@@ -28,11 +28,11 @@ interface Server {
   removeAllListeners(event: 'request'): unknown
 }
 
-/** Stands in front of the listeners that the server has. An answer begins when `share` lets it. */
+/** Wraps the server's existing request listeners, which then run when `share` allows. */
 export function answerInTurn(server: Server, share: LoopShare): void {
   const listeners = server.listeners('request') as readonly Listener[]
   server.removeAllListeners('request')
-  /** Of peers to which an answer is under way: what waits for it. */
+  /** The queued requests of each connection that has a response in progress. */
   const lines = new WeakMap<Peer, Parameters<Listener>[]>()
 
   const answer = (peer: Peer, ...[request, response]: Parameters<Listener>): void => {
@@ -55,7 +55,8 @@ export function answerInTurn(server: Server, share: LoopShare): void {
     } else if (waiting !== undefined && waiting.length < WAITING_MAX) waiting.push([request, response])
     else {
       peer.destroy()
-      // Also for the rest of the chunk, which still comes: Node.js makes an error with a stack for each request that is open when its connection closes.
+      // Also reached for the rest of the parsed chunk. Without this, Node.js builds an Error with a stack trace for every request that
+      // is open when its connection closes.
       request.destroy()
     }
   })

@@ -23,7 +23,7 @@ interface Server {
 /** An evicted peer gets a 503 that names the limit, unless its response has begun. */
 export function limitConnections(server: Server, countMax: number): void {
   const refusal = refusalText(countMax)
-  /** Each with its unfinished responses; the least recently answered first. */
+  /** The unfinished responses of each connection, least recently served connection first. */
   const open = new Map<Peer, Answer[]>()
   server.on('connection', (peer) => {
     const evicted = open.size < countMax ? undefined : leastBusy(open)
@@ -45,14 +45,14 @@ export function limitConnections(server: Server, countMax: number): void {
   })
 }
 
-/** The oldest that is idle or still sending its request; failing that, the oldest. */
+/** Picks the oldest connection that is idle or still sending its request, or else the oldest of all. */
 function leastBusy(open: ReadonlyMap<Peer, readonly Answer[]>): Peer | undefined {
   for (const [peer, [answer]] of open) if (answer?.req.complete !== true) return peer
   return open.keys().next().value
 }
 
 function refusalText(countMax: number): string {
-  const body = JSON.stringify(problemOf(ERROR_CODES.notReady, `this port keeps at most ${countMax} connections: send the request again`))
+  const body = JSON.stringify(problemOf(ERROR_CODES.notReady, `this port allows at most ${countMax} connections: send the request again`))
   const headers = [`content-type: ${PROBLEM_TYPE}`, `content-length: ${Buffer.byteLength(body)}`, 'retry-after: 1', 'connection: close']
   return ['HTTP/1.1 503 Service Unavailable', ...headers, '', body].join('\r\n')
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The HTTP listener of a node. It serves a fetch function and knows nothing of what that does.
+// The node's HTTP listener: timeouts, connection limits, TLS and shutdown around a fetch handler.
 import { createAdaptorServer } from '@hono/node-server'
 import { joinAddress, listenError } from '#base/address'
 import { assert } from '#base/assert'
@@ -13,7 +13,7 @@ import type { Logger } from '#base/port/logger'
 import { answerInTurn } from './answer-in-turn.ts'
 import { limitConnections } from './connection-limit.ts'
 
-/** Against peers that open connections and say little: health checks and scrapes are few and short. */
+/** Tight limits defend against slow clients; health checks and scrapes are few and short. */
 const LIMITS = {
   headersTimeout: 5_000,
   requestTimeout: 15_000,
@@ -22,15 +22,15 @@ const LIMITS = {
   maxHeaderSize: 16 * 1024,
 } as const
 const DEFAULT_CONNECTIONS_MAX = 64
-/** What requests under way get to finish when the node stops. */
+/** Time that in-flight requests get to finish at shutdown. */
 const STOP_GRACE_MS = 1000
-/** A port that only a connection holds is tried again so often, for a little longer than systems keep the port of one that has ended. */
+/** Binding a port held by an outgoing connection is retried for slightly longer than TIME_WAIT lasts. */
 const HELD_RETRY_MS = 500
 const HELD_TRIES_MAX = 150
-/** The least there is: each turn of the loop begins one answer. */
+/** The smallest time slice: one request starts per event-loop turn. */
 const SHARE_MS = 0
 
-/** A server on HTTP/1.1: the adaptor's type also covers its HTTP/2 ones. */
+/** Narrows the adaptor's server type, which also covers HTTP/2, to HTTP/1.1. */
 export type HttpListener = Extract<ReturnType<typeof createAdaptorServer>, { closeAllConnections(): void }>
 
 /** TLS in front of the server. */
@@ -48,9 +48,9 @@ export interface HttpServerOptions {
   readonly port: number
   readonly connectionsMax?: number
   readonly tls?: HttpTls
-  /** For a start that waits when no process listens at the port, and only a connection of this machine has it. */
+  /** If set, startup waits for a port that has no listener but is the ephemeral port of a local connection. */
   readonly whenHeld?: { readonly logger: Logger; nobodyListens(host: string, port: number): Promise<boolean> }
-  /** Takes over connections that ask for another protocol, which are closed otherwise. The result ends them. */
+  /** Handles Upgrade requests, which are otherwise closed. Returns a function that closes all tunnels. */
   readonly openTunnel?: (server: HttpListener) => () => void
 }
 
@@ -68,7 +68,7 @@ export class HttpServer implements Component {
     this.#options = options
     // Without a default host name the adaptor rejects HTTP/1.0 requests that have no Host header, such as HAProxy's health checks.
     const server = createAdaptorServer({ fetch, hostname: 'localhost', serverOptions: LIMITS })
-    assert('closeAllConnections' in server, 'without a factory of its own the adaptor makes an HTTP/1.1 server')
+    assert('closeAllConnections' in server, 'the adaptor creates an HTTP/1.1 server by default')
     // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
     server.maxHeadersCount = 0
     answerInTurn(server, new LoopShare(clock, SHARE_MS))
@@ -81,7 +81,7 @@ export class HttpServer implements Component {
     return this.#address === undefined ? [] : [`${this.#options.tls === undefined ? 'http' : 'https'} ${this.#address}`]
   }
 
-  /** Rejects with addressInUse, or configInvalid for an address that this machine does not have. Waits for a port that a connection of this machine has. */
+  /** Rejects with addressInUse, or with configInvalid if the address is not local. */
   async start(): Promise<void> {
     const { host, port, whenHeld, tls } = this.#options
     if (tls !== undefined) await tls.start(this.#server)
@@ -94,7 +94,7 @@ export class HttpServer implements Component {
       }
       if (tries === 1) {
         const advice = `keep it free with: sysctl net.ipv4.ip_local_reserved_ports=${port}`
-        whenHeld?.logger.log('warn', 'http: waiting for the port, which a connection of this machine has', {
+        whenHeld?.logger.log('warn', 'http: waiting for the port, which a local connection is using', {
           address: joinAddress(host, port),
           advice,
         })

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What every role carries.
+// The server layer, which every role uses: admin HTTP, health checks and gRPC between nodes.
 export { type AdminOptions, createAdminApp, type MetricsSource } from './admin/admin-app.ts'
 export { answerForAnyNode } from './admin/any-node.ts'
 export { type ApiOptions, createApi } from './admin/api.ts'
 export { configRoutes } from './admin/config-admin.ts'
 export { type ConsoleFile, readConsole } from './admin/console-pages.ts'
-export { errorResponse } from './admin/error-response.ts'
 export { type Destination, type ForwardingPeers, relayedAddressOf, withForwarding } from './admin/forward/admin-forwarder.ts'
 export { createIngestApp } from './admin/ingest-app.ts'
 export { nodeRoutes, type ProcessView, type RaftGroupReport } from './admin/node-admin.ts'

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The root of the admin HTTP server: health, metrics, and what it is given: the admin API, and the pages of the console.
-import { Hono } from 'hono'
+// Root app of the admin port: serves health checks and metrics, and mounts the console and the HTTP APIs.
+import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
-import { messageOf } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import type { ContentfulStatusCode } from 'hono/utils/http-status'
+import { isPlatformError, messageOf } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { type ConsoleFile, mountConsole } from './console-pages.ts'
-import { errorResponse, thrownResponse } from './error-response.ts'
 
 const BODY_BYTES_MAX = 1024 * 1024
 
@@ -17,19 +17,18 @@ export interface MetricsSource {
 
 export interface AdminOptions {
   readonly logger: Logger
-  /** Why the node cannot serve; empty when it can. */
+  /** Reasons why the node is not ready; empty when it is. */
   readonly unready: () => readonly string[]
-  /** What somebody should look at although the node serves; none by default. */
+  /** Conditions that need attention but do not affect readiness. */
   readonly warnings?: () => readonly string[]
-  /** Undefined: no /metrics. */
+  /** Undefined disables /metrics. */
   readonly metrics: MetricsSource | undefined
-  /** The admin API, which has limits of its own. */
+  /** The admin API. Like `ingest` and `registry`, it enforces its own body limits. */
   readonly api?: Hono
-  /** Takes messages at /ingest, with limits of its own. */
+  /** HTTP publishing, at /ingest. */
   readonly ingest?: Hono
-  /** The schema registry at /registry, with limits of its own. */
+  /** The schema registry, at /registry. */
   readonly registry?: Hono
-  /** None by default. */
   readonly console?: readonly ConsoleFile[]
 }
 
@@ -37,7 +36,7 @@ export function createAdminApp({ logger, unready, warnings = () => [], metrics, 
   const app = new Hono()
   const log = logger.scope('admin')
 
-  // Before the API, whose answer to unknown paths would hide the page about it.
+  // Mounted first, or the API's catch-all 404 would shadow /api/docs.
   mountConsole(app, console)
   if (api !== undefined) app.route('/', api)
   if (ingest !== undefined) app.route('/', ingest)
@@ -45,11 +44,11 @@ export function createAdminApp({ logger, unready, warnings = () => [], metrics, 
   app.use(
     bodyLimit({
       maxSize: BODY_BYTES_MAX,
-      onError: (context) => errorResponse(context, ERROR_CODES.tooLarge, `a request body has at most ${BODY_BYTES_MAX} bytes`),
+      onError: (context) => errorResponse(context, ERROR_CODES.tooLarge, `request bodies are limited to ${BODY_BYTES_MAX} bytes`),
     }),
   )
 
-  /** Answers as long as the event loop turns. A restart would cure nothing that it does not see. */
+  /** Liveness only shows that the event loop runs; a restart would not fix any other condition. */
   app.get('/health/live', (context) => context.json({ status: 'live' }))
 
   app.get('/health/ready', (context) => {
@@ -69,8 +68,14 @@ export function createAdminApp({ logger, unready, warnings = () => [], metrics, 
 
   app.onError((thrown, context) => {
     log.log('error', 'a request failed', { method: context.req.method, path: context.req.path, error: messageOf(thrown) })
-    return thrownResponse(context, thrown)
+    if (isPlatformError(thrown)) return errorResponse(context, thrown.code, thrown.message)
+    // The message of an unexpected exception could leak internal data.
+    return errorResponse(context, ERROR_CODES.internal, 'internal error; see the server log')
   })
 
   return app
 }
+
+/** The error format of paths outside the mounted APIs. */
+const errorResponse = (context: Context, code: ErrorCode, message: string): Response =>
+  context.json({ error: { code: code.name, message } }, code.http as ContentfulStatusCode)

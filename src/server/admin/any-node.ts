@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about one node answer for any other, too: the node that is asked has the same route of the other one answer. Who may call is judged where the request came in.
+// Adds a `node` query parameter to node-local routes, which runs the route on the named node. The node that received the HTTP request
+// has already authorized the caller.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, COUNT_GIVEN, type RawRequest, RequestProblem } from '#contract/http/route'
 
-/** A change may wait for the disk of the other node. */
+/** A change may have to wait for the remote node's disk. */
 const ANSWER_MS = 10_000
-const NODE = { node: COUNT_GIVEN.optional().describe('In place of the node that answers.') }
+const NODE = { node: COUNT_GIVEN.optional().describe('Target node. Defaults to the node that receives the request.') }
 
-/** `routes`: all that the node has. */
+/** `routes` must be all of this node's routes, because other nodes call them by name. */
 export function answerForAnyNode(routes: readonly ApiRoute[], nodes: EveryNode): readonly ApiRoute[] {
   const own = new Map(routes.filter(({ isOfOneNode }) => isOfOneNode).map((route) => [nameOf(route), route]))
   const asked = nodes.share('routes', {
@@ -35,7 +36,7 @@ export function answerForAnyNode(routes: readonly ApiRoute[], nodes: EveryNode):
           node,
           withinMs: ANSWER_MS,
         })
-        if (missing.length > 0) throw new PlatformError(ERROR_CODES.unreachable, `node ${node} does not answer`)
+        if (missing.length > 0) throw new PlatformError(ERROR_CODES.unreachable, `node ${node} is unreachable`)
         return answers[0]?.value
       },
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The OpenAPI document of the admin API, made of the same schemas by which requests are checked.
+// Generates the admin API's OpenAPI document from the schemas that validate its requests.
 import { OpenAPIRegistry, OpenApiGeneratorV31, type RouteConfig } from '@asteasolutions/zod-to-openapi'
 import { z } from 'zod'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
@@ -9,11 +9,11 @@ import type { ApiRoute } from '#contract/http/route'
 import { PROBLEM_TYPE } from './problem.ts'
 
 const DESCRIPTION =
-  'Failures are problem documents (RFC 9457). Browsers drop the names "." and ".." from a path: write "~." and "~..", and one "~" more where a name looks like that itself.'
+  'Errors are problem documents (RFC 9457). Browsers drop the names "." and ".." from a path: write "~." and "~..", and add another "~" to a name that already has that form.'
 
 const PROBLEM = z
   .object({
-    code: z.string().describe('Name of the failure; programs go by it.'),
+    code: z.string().describe('Stable, machine-readable error code.'),
     title: z.string(),
     status: z.number().int(),
     detail: z.string().describe('What happened, and what can be done.'),
@@ -66,12 +66,12 @@ export async function apiDocument(
 const failuresOf = (codes: readonly ErrorCode[]): RouteConfig['responses'] =>
   Object.fromEntries(codes.map(({ http, text }) => [http, { description: text, content: { [PROBLEM_TYPE]: { schema: PROBLEM } } }]))
 
-const CONNECTOR = z.object({ name: z.string().describe('Name of a connector of the type http-source.') })
-const LEVELS = z.object({ topic: z.string().describe('Further levels of the topic: line1/temp.') })
+const CONNECTOR = z.object({ name: z.string().describe('Name of an http-source connector.') })
+const LEVELS = z.object({ topic: z.string().describe('Additional topic levels, such as line1/temp.') })
 
 const BODY = z.json().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'], examples: [{ temp: 21.5 }] })
 
-/** Below the root, and with bodies of any kind. */
+/** The ingest routes lie outside the API's base path and accept any content type. */
 const INGEST_PATHS = [
   { path: '/ingest/{name}', params: CONNECTOR },
   { path: '/ingest/{name}/{topic}', params: CONNECTOR.extend(LEVELS.shape) },
@@ -80,13 +80,13 @@ const INGEST_PATHS = [
     method: 'post',
     path,
     tags: ['Messages'],
-    summary: 'Publish what a web service or program sends',
-    description: 'Role: ingest, operator or admin; or a signature. Answers when everything is stored.',
+    summary: 'Publish messages over HTTP',
+    description: 'Role: ingest, operator or admin; or a signature. Responds once all messages are stored.',
     security: [{ token: [] }, { apiKey: [] }],
     request: {
       params,
       headers: z.object({
-        'idempotency-key': z.string().optional().describe('A request that comes again with the same key is not published again.'),
+        'idempotency-key': z.string().optional().describe('A repeated request with the same key is not published again.'),
       }),
       body: { content: { 'application/json': { schema: BODY }, '*/*': { schema: FILE } } },
     },
@@ -129,8 +129,8 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     },
     responses: {
       ...(answer === undefined
-        ? { 204: { description: 'Done.' } }
-        : { 200: { description: 'Done.', content: { [type]: { schema: answer } } } }),
+        ? { 204: { description: 'Success.' } }
+        : { 200: { description: 'Success.', content: { [type]: { schema: answer } } } }),
       ...failuresOf(possible),
     },
   }

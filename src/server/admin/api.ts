@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The admin API: does for every route what all of them need, in this order: who calls and whether they may, the size of the body, the route itself,
-// the answer or the problem, and a line in the audit log for everything that changes something.
+// The request pipeline shared by all admin API routes: authentication, authorization, body limits, the route's handler, the response
+// or problem document, and an audit log entry for every change.
 import { type Context, Hono } from 'hono'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -26,15 +26,15 @@ const HEADERS: readonly (readonly [string, string])[] = [
 export interface ApiOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** Who an Authorization header stands for. Undefined: nobody who is known. */
+  /** Authenticates an Authorization header; undefined if the credentials are invalid. */
   readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Caller | undefined
   /** Reports changes of operators and API keys until the returned function is called. */
   readonly watchCallers: (changed: () => void) => () => void
-  /** Host that a request comes from. */
+  /** The client's IP address. */
   readonly addressOf: (context: Context) => string
-  /** Command line that makes a call such as 'GET /clients', for the documentation. */
+  /** The CLI equivalent of an operation such as 'GET /clients', for the OpenAPI document. */
   readonly commandLineOf?: (call: string) => string | undefined
-  /** The documentation tells of /ingest, too. */
+  /** Whether the OpenAPI document includes /ingest. */
   readonly takesMessages?: boolean
 }
 
@@ -58,7 +58,7 @@ export function createApi(routes: readonly ApiRoute[], options: ApiOptions): Hon
   }
   for (const [path, allowed] of methods) {
     app.all(path, ({ req }) =>
-      problemResponse(problemOf(ERROR_CODES.methodNotAllowed, `${req.path} takes ${allowed.join(', ')}`), { allow: allowed.join(', ') }),
+      problemResponse(problemOf(ERROR_CODES.methodNotAllowed, `${req.path} only allows ${allowed.join(', ')}`), { allow: allowed.join(', ') }),
     )
   }
   app.all('/api/*', ({ req }) => problemResponse(problemOf(ERROR_CODES.notFound, `there is no ${req.method} ${req.path}; see /api/docs`)))
@@ -79,7 +79,7 @@ class ApiRoutes {
     this.#audit = options.logger.scope('audit')
   }
 
-  /** The handler of a route. Nothing of a body is read before its sender is known and may send it. */
+  /** The body is not read until the caller has been authenticated and authorized. */
   handlerOf(route: ApiRoute): (context: Context) => Promise<Response> {
     return async (context) => {
       const address = this.#options.addressOf(context)
@@ -121,7 +121,7 @@ class ApiRoutes {
     }
   }
 
-  /** A login expires, and operators and keys are deleted, while a stream goes on. */
+  /** Reauthorizes an open stream: its token can expire, and its operator or API key can be deleted. */
   #mayStillCall({ role }: ApiRoute, context: Context, { address }: Caller): boolean {
     if (role === 'anyone') return true
     try {
@@ -144,11 +144,12 @@ class ApiRoutes {
       method: context.req.method,
       path: context.req.path,
     })
-    return problemOf(ERROR_CODES.notPermitted, `this takes the role ${role}, and ${caller.name} has the role ${caller.role}`)
+    return problemOf(ERROR_CODES.notPermitted, `this requires the role ${role}, and ${caller.name} has the role ${caller.role}`)
   }
 
   #note(route: ApiRoute, context: Context, { name, address }: Caller, outcome: string): void {
-    // Logins are told by those who decide on them. A trace shows what others send, so it counts as much as a change.
+    // Logins are logged by the code that checks them. Privileged streams and downloads expose client data, so they are audited like
+    // changes.
     const isLook = route.method === 'get' && (route.form === 'json' || route.role === 'viewer')
     if (isLook || route.role === 'anyone') return
     const { method, path, url } = context.req
@@ -157,7 +158,7 @@ class ApiRoutes {
   }
 }
 
-/** For those who do not look into the answer. */
+/** Repeats `meta.missingNodes` in a header, for clients that do not inspect the body. */
 function missingHeader(reply: unknown): Record<string, string> {
   const { meta } = reply as { readonly meta?: { readonly missingNodes?: readonly number[] } }
   return meta?.missingNodes === undefined ? {} : { 'robustmq-missing-nodes': meta.missingNodes.join(', ') }

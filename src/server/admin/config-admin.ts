@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes for the configuration: what is in effect on a node, and what is set at run time for all of them.
+// Admin routes that show a node's effective configuration and manage cluster-wide runtime overrides.
 
 import { z } from 'zod'
 import { problemsOf } from '#base/config/load'
@@ -14,43 +14,43 @@ import type { ConfigVersion, RuntimeConfig } from '../config/runtime-config.ts'
 const ORIGIN = z
   .enum(['default', 'file', 'runtime', 'environment', 'argument', 'cluster'])
   .describe(
-    'Of several, the later one in this list wins. "runtime" was set by `PATCH /config`; "cluster" follows from the data of the node.',
+    'Listed in increasing order of precedence. "runtime" was set by `PATCH /config`; "cluster" is derived from stored data.',
   )
 
 const SETTING = z
   .object({
     path: z.string().describe('"mqtt.max_packet_size"; "topic[0].filter" in a list.'),
-    value: z.string().describe('As in the configuration file; secrets are hidden. Of long lists only the first thousand tables are shown.'),
-    source: z.string().describe('Where it comes from, in words.'),
+    value: z.string().describe('As in the configuration file; secrets are hidden. Lists are truncated to 1,000 tables.'),
+    source: z.string().describe('Human-readable source of the value.'),
     origin: ORIGIN,
-    next: z.string().optional().describe('From the next start of the node on, when that is another value.'),
+    next: z.string().optional().describe('The value after the next restart, if different.'),
     isChangeable: z.boolean().describe('Whether `PATCH /config` can set the key, or the list that it is in.'),
   })
   .meta({ id: 'Setting' })
 
 const CHANGE = z.object({
   path: z.string(),
-  before: z.string().nullable().describe('Null: what the files of the nodes say.'),
+  before: z.string().nullable().describe('Null if there was no override.'),
   after: z.string().nullable(),
 })
-const CHANGED = z.object({ version: z.number().int(), changes: z.array(CHANGE).describe('Empty when all was so already.') })
+const CHANGED = z.object({ version: z.number().int(), changes: z.array(CHANGE).describe('Empty if nothing changed.') })
 const OUTCOME = CHANGED.extend({
-  afterRestart: z.array(z.string()).describe('Those of the changed keys that take effect with the next start of each node.'),
+  afterRestart: z.array(z.string()).describe('Changed keys that take effect only after a restart.'),
 })
 const VERSION = CHANGED.extend({
-  values: z.record(z.string(), z.string()).describe('All that was set at run time then, by key.'),
+  values: z.record(z.string(), z.string()).describe('All runtime overrides in this version, by key.'),
   changedAt: TIME,
   changedBy: z.string(),
-  address: z.string().describe('Where the call came from.'),
+  address: z.string().describe('Address of the caller.'),
 }).meta({
   id: 'ConfigVersion',
 })
 
 const VALUES = z.record(z.string(), JSON_VALUE.nullable())
 const VALUES_TEXT =
-  'By key: a value as in the configuration file, or null for what the files of the nodes say. All of them are changed, or none.'
+  'By key: a value as in the configuration file, or null to remove the override. The change is atomic.'
 
-/** `settings`: those in effect on this node. */
+/** `settings` returns this node's effective settings. */
 export function configRoutes(settings: () => readonly EffectiveSetting[], config: RuntimeConfig): readonly ApiRoute[] {
   const common = { tag: 'Configuration', role: 'admin' } as const
   return [
@@ -61,7 +61,7 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         path: '/config',
         summary: 'Show the configuration in effect, and where each value comes from',
         isOfOneNode: true,
-        query: z.object({ key: z.string().max(200).optional().describe('Only this key, or those of this section.') }),
+        query: z.object({ key: z.string().max(200).optional().describe('Only this key or section.') }),
         reply: z.object({ data: z.array(SETTING) }),
       },
       async ({ query: { key } }) => {
@@ -80,7 +80,7 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         ...common,
         method: 'patch',
         path: '/config',
-        summary: 'Set keys of the configuration for all nodes',
+        summary: 'Set configuration keys on all nodes',
         body: z.object({ values: VALUES.describe(VALUES_TEXT) }).strict(),
         reply: OUTCOME,
         failures: [ERROR_CODES.notReady],
@@ -92,7 +92,7 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         ...common,
         method: 'get',
         path: '/config/history',
-        summary: 'List the last 100 changes that were made at run time, the newest first',
+        summary: 'List the last 100 runtime changes, newest first',
         reply: z.object({ data: z.array(VERSION) }),
       },
       async () => ({
@@ -110,7 +110,7 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         ...common,
         method: 'post',
         path: '/config/rollback',
-        summary: 'Set everything as it was in a version; in version 0 nothing was set at run time',
+        summary: 'Roll back to a version; version 0 has no runtime overrides',
         body: z.object({ version: z.number().int().min(0) }).strict(),
         reply: OUTCOME,
         failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
@@ -131,7 +131,7 @@ const outcomeOf = (changed: ConfigVersion) => ({
   afterRestart: changed.changes.map(({ path }) => path).filter(needsRestart),
 })
 
-/** The values as texts, by path. Throws RequestProblem with all that can't be set. */
+/** Validates the values and converts them to strings, by path. Throws a RequestProblem that lists the invalid ones. */
 function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly EffectiveSetting[]): ReadonlyMap<string, string | null> {
   const texts = new Map<string, string | null>()
   const problems: FieldProblem[] = []
@@ -143,11 +143,11 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
     else {
       const { path } = found
       const winner = settings.find((setting) => isWithin(setting.path, path) && ['environment', 'argument'].includes(setting.origin))
-      if (winner !== undefined && value !== null) refuse(`${winner.source} sets it on this node, and wins: take it away there first`)
+      if (winner !== undefined && value !== null) refuse(`${winner.source} sets it on this node and takes precedence: remove it there first`)
       else {
         const text = value === null ? null : typeof value === 'string' ? value : JSON.stringify(value)
         const mistakes = text === null ? [] : problemsOf({ version: 0, values: { [path]: text } })
-        for (const mistake of mistakes) refuse(`${mistake.value ?? mistake.path}: expected ${mistake.expected ?? 'a key that there is'}`)
+        for (const mistake of mistakes) refuse(`${mistake.value ?? mistake.path}: expected ${mistake.expected ?? 'a known key'}`)
         texts.set(path, text)
       }
     }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Serves the pages of the console, which the build has put into one directory. No page may run or show anything that does not come from this node.
+// Serves the console's static files under a content security policy that allows resources from this node only.
 import type { Hono } from 'hono'
 import type { Ports } from '#base/port/ports'
 
 export interface ConsoleFile {
-  /** Of its address: '/console/style.css'. */
+  /** The URL path, such as '/console/style.css'. */
   readonly path: string
   readonly contentType: string
   readonly bytes: Buffer
-  /** Changes with the content. */
+  /** A hash of the content. */
   readonly entityTag: string
 }
 
@@ -36,20 +36,20 @@ const CONTENT_POLICY = [
   "base-uri 'none'",
   "form-action 'none'",
   "frame-ancestors 'none'",
-  // A script that would make markup of a text is stopped by the browser.
+  // The browser blocks every conversion of a string into markup or script.
   "require-trusted-types-for 'script'",
   "trusted-types 'none'",
 ].join('; ')
 
 const HEADERS = {
-  // A browser asks each time whether its copy is still good: after an upgrade the new pages are shown at once.
+  // Browsers revalidate on every load, so an upgrade takes effect immediately.
   'cache-control': 'no-cache',
   'content-security-policy': CONTENT_POLICY,
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'no-referrer',
 } as const
 
-/** Rejects with notFound when the build has not made them. */
+/** Rejects with notFound if the console has not been built. */
 export function readConsole({ files, hashing }: Pick<Ports, 'files' | 'hashing'>, directory: string): Promise<readonly ConsoleFile[]> {
   return Promise.all(
     FILES.map(async ([path, name]) => {
@@ -65,7 +65,7 @@ export function mountConsole(app: Hono, files: readonly ConsoleFile[]): void {
     const headers = { ...HEADERS, etag: entityTag }
     app.get(path, ({ req }) => {
       const known = req.header('if-none-match')?.split(',') ?? []
-      // A proxy that compresses makes a weak tag of ours.
+      // A compressing proxy turns our ETag into a weak one.
       if (known.some((tag) => tag.trim().replace(/^W\//, '') === entityTag)) return new Response(null, { status: 304, headers })
       return new Response(new Uint8Array(bytes), { headers: { ...headers, 'content-type': contentType } })
     })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An endless answer: server-sent events (HTML living standard 9.2), one for each value, until the caller leaves or loses permission.
+// Streams values as server-sent events (HTML Living Standard 9.2) until the caller disconnects or loses permission.
 import type { Context } from 'hono'
 import { streamSSE } from 'hono/streaming'
 import type { Clock, Timer } from '#base/port/clock'
@@ -28,7 +28,7 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
     }
     stream.onAbort(end)
     let timer: Timer | undefined
-    // Nothing is added to what a caller does not read.
+    // Heartbeats are skipped during a blocked write, so nothing accumulates for a client that does not read.
     let isWriting = false
     const write = async (text: string): Promise<void> => {
       isWriting = true
@@ -48,7 +48,7 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
     try {
       // Permission may have been lost while the route opened the stream.
       authorize()
-      // Says at once that the stream has begun.
+      // Flushes the headers, so the client sees at once that the stream is open.
       await write(HEARTBEAT)
       for (let next = await iterator.next(); next.done !== true && !isOver; next = await iterator.next())
         await write(`data: ${JSON.stringify(next.value)}\n\n`)

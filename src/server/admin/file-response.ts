@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// An answer that is a file, sent as fast as it is read. When it can't be finished the connection is closed, so that nobody takes a part for the whole.
+// Streams a file download with backpressure. A failure closes the connection, so a truncated file never looks complete.
 import type { FileReply } from '#contract/http/route'
 
-/** About how long the file is: it is not known before it has been sent. */
+/** The estimated size. The exact size is unknown until the file has been sent. */
 export const FILE_BYTES_HEADER = 'robustmq-file-bytes'
 
 export function fileResponse({ name, bytes, chunks }: FileReply): Response {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages by HTTP, at /ingest/NAME: tells who sends, bounds the body, and answers 204 when everything is stored, else with a problem document.
+// HTTP publishing at /ingest/NAME. Authenticates the sender, limits the body, and responds with 204 once all messages are stored.
 import { type Context, Hono } from 'hono'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,7 +11,7 @@ import { problemOf, problemResponse, thrownProblem } from './problem.ts'
 import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/ingest/'
-/** For senders that go by it: what can't be taken now comes again so much later. */
+/** The Retry-After value for retriable errors. */
 const RETRY_SECONDS = 5
 
 export function createIngestApp(ingest: Ingest, options: Pick<ApiOptions, 'logger' | 'identify' | 'addressOf'>): Hono {
@@ -27,7 +27,7 @@ export function createIngestApp(ingest: Ingest, options: Pick<ApiOptions, 'logge
       return failure(thrown, log)
     }
   })
-  app.all(`${PATH}*`, () => problemResponse(problemOf(ERROR_CODES.methodNotAllowed, 'messages come by POST'), { allow: 'POST' }))
+  app.all(`${PATH}*`, () => problemResponse(problemOf(ERROR_CODES.methodNotAllowed, 'use POST to publish messages'), { allow: 'POST' }))
   return app
 }
 
@@ -47,7 +47,7 @@ function levelOf(segment: string, at: number): string {
   try {
     return decodeURIComponent(segment)
   } catch {
-    throw new RequestProblem([{ field: at === 0 ? 'path.name' : 'path.topic', message: `'${segment}' is not encoded as in a URL` }])
+    throw new RequestProblem([{ field: at === 0 ? 'path.name' : 'path.topic', message: `'${segment}' has invalid percent-encoding` }])
   }
 }
 

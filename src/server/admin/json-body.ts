@@ -9,7 +9,7 @@ import { decodeUtf8 } from '#base/text/utf8'
 import { stringifyValue } from '#base/value/json'
 import { RequestProblem } from '#contract/http/route'
 
-// A route's schema validates a body in one go, recursively, and describes every mistake. These three limits bound that work.
+// Schema validation is synchronous and recursive, and reports every error. These three limits bound that work.
 export const BODY_BYTES_MAX = 1024 * 1024
 const DEPTH_MAX = 100
 const VALUES_MAX = 10_000
@@ -47,7 +47,7 @@ const problem = (message: string): RequestProblem => new RequestProblem([{ field
 const tooLarge = (limit: string, verbatim: string | undefined): PlatformError =>
   new PlatformError(
     ERROR_CODES.tooLarge,
-    `the body of this request has at most ${limit}${verbatim === undefined ? '' : ` besides '${verbatim}'`}`,
+    `the request body is limited to ${limit}${verbatim === undefined ? '' : ` besides '${verbatim}'`}`,
   )
 
 /** The body of a response. A long list (`data`) is streamed, so that its text is never built at once. */

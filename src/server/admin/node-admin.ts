@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about nodes: what each is, how it is, and by which settings it runs.
+// Admin routes for node status, the cluster's node list and the log level.
 import { z } from 'zod'
 import type { EffectiveSetting } from '#base/config/text/render'
 import type { LogLevel } from '#base/port/logger'
@@ -9,7 +9,7 @@ import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { ConfigTarget } from '../config/runtime-config.ts'
 
-/** What the process knows of itself. */
+/** Process-level state and controls that the admin API exposes. */
 export interface ProcessView {
   readonly startedMs: number
   readonly addresses: () => readonly string[]
@@ -19,13 +19,13 @@ export interface ProcessView {
   readonly setLogLevel: (level: LogLevel) => void
 }
 
-/** What this node knows of a Raft group that it is a member of. */
+/** This node's view of a Raft group that it belongs to. */
 export interface RaftGroupReport {
   readonly id: number
   readonly kind: 'metadata' | 'offset' | 'data' | 'log'
   readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
   readonly term: number
-  /** 0 while none is known. */
+  /** The leader's node id, or 0 if unknown. */
   readonly leader: number
   readonly commit: number
   readonly applied: number
@@ -40,7 +40,7 @@ export interface NodeAbout extends Omit<ProcessView, 'settings' | 'config'> {
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
   readonly raftGroups: () => readonly RaftGroupReport[]
-  /** Of clients. */
+  /** The number of client connections. */
   readonly connections: () => number
 }
 
@@ -49,14 +49,14 @@ const RAFT_GROUP = z
     id: z.number().int(),
     kind: z
       .enum(['metadata', 'offset', 'data', 'log'])
-      .describe('"metadata", "offset" and "data" hold sessions, cursors and all else that is no message; "log" holds messages.'),
-    role: z.enum(['leader', 'follower', 'candidate', 'preCandidate']).describe('Of this node.'),
+      .describe('"metadata", "offset" and "data" hold sessions, cursors and other metadata; "log" holds messages.'),
+    role: z.enum(['leader', 'follower', 'candidate', 'preCandidate']).describe('Role of this node in the group.'),
     term: z.number().int(),
-    leader: z.number().int().nullable().describe('Node that leads; null while none is known.'),
-    commit: z.number().int().describe('Last entry that a majority has on disk, as far as this node knows.'),
-    applied: z.number().int().describe('Last entry whose effect this node has.'),
-    voters: z.array(z.number().int()).describe('Members whose majority decides.'),
-    learners: z.array(z.number().int()).describe('Members without a vote.'),
+    leader: z.number().int().nullable().describe('Node id of the leader; null if unknown.'),
+    commit: z.number().int().describe('Commit index: the last entry known to be stored by a quorum.'),
+    applied: z.number().int().describe('Index of the last entry applied on this node.'),
+    voters: z.array(z.number().int()).describe('Voting members.'),
+    learners: z.array(z.number().int()).describe('Non-voting members.'),
   })
   .meta({ id: 'RaftGroup' })
 
@@ -68,26 +68,26 @@ const NODE = z
     roles: z.array(z.string()),
     startedAt: TIME,
     ready: z.boolean(),
-    reasons: z.array(z.string()).describe('Why it cannot serve.'),
-    warnings: z.array(z.string()).describe('What somebody should look at although it serves.'),
-    addresses: z.array(z.string()).describe('Where it listens: "mqtt 127.0.0.1:1883".'),
-    raftGroups: z.array(RAFT_GROUP).describe('What this node replicates with others, or keeps alone, by id.'),
+    reasons: z.array(z.string()).describe('Reasons why the node is not ready.'),
+    warnings: z.array(z.string()).describe('Conditions that need attention but do not affect readiness.'),
+    addresses: z.array(z.string()).describe('Listener addresses, such as "mqtt 127.0.0.1:1883".'),
+    raftGroups: z.array(RAFT_GROUP).describe('Raft groups on this node, sorted by id.'),
   })
   .meta({ id: 'Node' })
 
 const MEMBER = z
   .object({
     nodeId: z.number().int(),
-    answers: z.boolean().describe('False: it did not answer within a second, and nothing else is known of it.'),
+    answers: z.boolean().describe('False if the node did not respond within a second; only its id is then known.'),
     version: z.string().optional(),
     roles: z.array(z.string()).optional(),
     startedAt: TIME.optional(),
     ready: z.boolean().optional(),
-    reasons: z.array(z.string()).optional().describe('Why it cannot serve.'),
-    warnings: z.array(z.string()).optional().describe('What somebody should look at although it serves.'),
-    connections: z.number().int().optional().describe('Of clients.'),
-    groupsLed: z.number().int().optional().describe('Raft groups that it leads.'),
-    groups: z.number().int().optional().describe('Raft groups that it is a member of.'),
+    reasons: z.array(z.string()).optional().describe('Reasons why the node is not ready.'),
+    warnings: z.array(z.string()).optional().describe('Conditions that need attention but do not affect readiness.'),
+    connections: z.number().int().optional().describe('Number of client connections.'),
+    groupsLed: z.number().int().optional().describe('Number of Raft groups that the node leads.'),
+    groups: z.number().int().optional().describe('Number of Raft groups that the node is a member of.'),
     addresses: z.array(z.string()).optional(),
   })
   .meta({ id: 'Member' })
@@ -99,14 +99,14 @@ export function nodeRoutes(nodes: EveryNode, about: NodeAbout): readonly ApiRout
   const common = { tag: 'Node', isOfOneNode: true } as const
   return [
     membersRoute(nodes, about),
-    route({ ...common, method: 'get', path: '/node', summary: 'Show the node that answers', role: 'viewer', reply: NODE }, async () => ({
+    route({ ...common, method: 'get', path: '/node', summary: 'Show the status of a node', role: 'viewer', reply: NODE }, async () => ({
       nodeId,
       clusterName,
       ...stateOf(about),
       raftGroups: about.raftGroups().map(shownGroup),
     })),
     route(
-      { ...common, method: 'get', path: '/log-level', summary: 'Show which log lines are written', role: 'viewer', reply: LEVEL },
+      { ...common, method: 'get', path: '/log-level', summary: 'Show the log level', role: 'viewer', reply: LEVEL },
       async () => ({
         level: about.logLevel(),
       }),
@@ -116,7 +116,7 @@ export function nodeRoutes(nodes: EveryNode, about: NodeAbout): readonly ApiRout
         ...common,
         method: 'put',
         path: '/log-level',
-        summary: 'Change which log lines are written, until the next reload or start',
+        summary: 'Change the log level until the next reload or restart',
         role: 'operator',
         body: LEVEL.strict(),
         reply: LEVEL,
@@ -144,7 +144,7 @@ function membersRoute(nodes: EveryNode, about: NodeAbout): ApiRoute {
       tag: 'Node',
       summary: 'List all nodes of the cluster',
       role: 'viewer',
-      reply: z.object({ data: z.array(MEMBER).describe('By id.'), meta: z.object(MISSING_NODES) }),
+      reply: z.object({ data: z.array(MEMBER).describe('Sorted by id.'), meta: z.object(MISSING_NODES) }),
     },
     async () => {
       const { answers, missing } = await reports.all('show', [])

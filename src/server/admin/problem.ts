@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the admin API tells of a failure: a problem document (RFC 9457) that names the fields in question.
+// Error responses of the admin API, as problem documents (RFC 9457).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { type FieldProblem, RequestProblem } from '#contract/http/route'
@@ -7,12 +7,12 @@ import { type FieldProblem, RequestProblem } from '#contract/http/route'
 export const PROBLEM_TYPE = 'application/problem+json'
 
 export interface Problem {
-  /** Name of the failure in the catalogue: stays the same, whatever the other texts say. */
+  /** The catalogued error code. Unlike `title` and `detail`, it is stable. */
   readonly code: string
   readonly title: string
   readonly status: number
   readonly detail: string
-  /** What is wrong with the request, field by field. */
+  /** Validation errors, by field. */
   readonly errors?: readonly FieldProblem[]
 }
 
@@ -20,11 +20,11 @@ export function problemOf(code: ErrorCode, detail: string, errors?: readonly Fie
   return { code: code.name, title: code.text, status: code.http, detail, ...(errors !== undefined && { errors }) }
 }
 
-/** Only failures of the catalogue speak to the caller; the words of anything else may hold what is not theirs to read. */
+/** Only catalogued errors reach the caller; the message of any other exception could leak internal data. */
 export function thrownProblem(thrown: unknown): Problem {
-  if (thrown instanceof RequestProblem) return problemOf(thrown.code, 'the request is not as the API describes it', thrown.fields)
+  if (thrown instanceof RequestProblem) return problemOf(thrown.code, 'the request failed validation', thrown.fields)
   if (isPlatformError(thrown)) return problemOf(thrown.code, thrown.message)
-  return problemOf(ERROR_CODES.internal, 'the server failed; its log says why')
+  return problemOf(ERROR_CODES.internal, 'internal error; see the server log')
 }
 
 export const problemResponse = (problem: Problem, headers: Readonly<Record<string, string>> = {}): Response =>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The schema registry for Kafka clients, at /registry: tells who calls and whether they may, bounds the body, and answers in the forms of Confluent's API.
+// HTTP layer of the schema registry at /registry: authentication, authorization, body limits and Confluent-compatible responses.
 import { type Context, Hono } from 'hono'
 import type { RegistryOpening } from '#base/config/section/admin-schema'
 import { isPlatformError, messageOf } from '#base/error'
@@ -31,9 +31,9 @@ const OPEN_ACTIONS: Readonly<Record<RegistryOpening, readonly RegistryAction[]>>
 export interface RegistryOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** What needs no credentials. */
+  /** The actions allowed without credentials. */
   readonly open: RegistryOpening
-  /** Who an Authorization header stands for. Undefined: nobody who is known. */
+  /** Authenticates an Authorization header; undefined if the credentials are invalid. */
   readonly identify: (authorization: string, address: string) => Promise<Caller | undefined>
   readonly addressOf: (context: Context) => string
 }
@@ -51,7 +51,7 @@ export function createRegistryApp(routes: readonly RegistryRoute[], options: Reg
     app.on(route.method.toUpperCase(), paths, async (context) => responseOf(await answerOf(route, context, readBody, options)))
   }
   for (const path of new Set(routes.map(({ path }) => path)))
-    app.all(PATH + path, ({ req }) => responseOf(refusal(405, `${req.path} does not take ${req.method}`)))
+    app.all(PATH + path, ({ req }) => responseOf(refusal(405, `${req.path} does not allow ${req.method}`)))
   app.all(`${PATH}/*`, ({ req }) => responseOf(refusal(404, `there is no ${req.method} ${req.path}`)))
   return app
 }
@@ -74,7 +74,7 @@ async function answerOf(route: RegistryRoute, context: Context, readBody: BodyRe
     return answer
   } catch (thrown) {
     if (isPlatformError(thrown) && CLIENT_ERRORS.has(thrown.code)) return refusal(thrown.code.http, thrown.message)
-    // "Error in the backend data store": clients try again.
+    // Confluent's "Error in the backend data store", which clients retry.
     if (isPlatformError(thrown)) return refusal(50001, thrown.message)
     options.logger.scope('admin').log('error', 'a request failed', { method, path, error: messageOf(thrown) })
     return refusal(500, 'Internal Server Error')
@@ -87,15 +87,15 @@ function refusalOf(
   caller: Caller | undefined,
   open: RegistryOpening,
 ): RegistryRefusal | undefined {
-  // A browser sends a form of any page, with the credentials that it remembers.
-  if (action !== 'read' && req.header('origin') !== undefined) return refusal(40301, 'pages in a browser change schemas through /api/v1')
+  // CSRF protection: any page can make a browser submit a form with its cached Basic credentials.
+  if (action !== 'read' && req.header('origin') !== undefined) return refusal(40301, 'browsers must change schemas through /api/v1')
   if (OPEN_ACTIONS[open].includes(action)) return undefined
   if (caller === undefined)
     return refusal(401, 'Unauthorized: send an API key or an operator by HTTP Basic, or set admin.registry_open at the server')
   const role = ROLE_OF[action]
   return hasRole(caller.role, role)
     ? undefined
-    : refusal(40301, `this takes the role ${role}, and ${caller.name} has the role ${caller.role}`)
+    : refusal(40301, `this requires the role ${role}, and ${caller.name} has the role ${caller.role}`)
 }
 
 function responseOf(answer: RegistryAnswer): Response {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads request bodies within two limits: the size of each, and the memory that all of them hold until they are answered.
+// Reads request bodies within two limits: the size of each body, and the total memory held by requests in flight.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
@@ -56,7 +56,7 @@ function declaredBytes({ headers }: Request): number | undefined {
 }
 
 const tooLarge = (bytesMax: number): PlatformError =>
-  new PlatformError(ERROR_CODES.tooLarge, `the body of this request has at most ${bytesMax} bytes`)
+  new PlatformError(ERROR_CODES.tooLarge, `the request body is limited to ${bytesMax} bytes`)
 
 function cutOff(): never {
   throw new PlatformError(ERROR_CODES.invalid, 'the connection ended before the body was complete')

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The configuration that is set while nodes run, for all of them. Every change makes a new version, which is kept with who made it. Nodes follow the versions, and take the newest over
-// as if it stood in their files.
+// Cluster-wide runtime configuration overrides. Each change creates a version that records its author. Every node watches the versions
+// and applies the latest on top of its configuration file.
 import type { Component } from '#base/component'
 import { NO_RUNTIME_VALUES, needsRestart, type RuntimeValues } from '#base/config/runtime-keys'
 import { PlatformError } from '#base/error'
@@ -9,7 +9,7 @@ import type { Clock } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
 
-/** Null: what the files say. */
+/** A change to one key. Null means no override. */
 export interface ValueChange {
   readonly path: string
   readonly before: string | null
@@ -23,17 +23,17 @@ export interface ConfigVersion extends RuntimeValues {
   readonly changes: readonly ValueChange[]
 }
 
-/** The configuration of this node. */
+/** The local node's configuration, to which the overrides are applied. */
 export interface ConfigTarget {
-  /** With which the process was started. */
+  /** The overrides in effect when the process started. */
   readonly startedWith: RuntimeValues
-  /** What would be wrong with it, a line for each, if these were the values. */
+  /** Validates the overrides without applying them. Returns one message per error. */
   check(values: RuntimeValues): Promise<readonly string[]>
-  /** Takes the values over. Resolves with what is wrong with them here; then the configuration is as before. */
+  /** Applies the overrides. If they are invalid on this node, returns the errors and leaves the configuration unchanged. */
   adopt(values: RuntimeValues): Promise<readonly string[]>
 }
 
-/** Versions that are kept. */
+/** The length of the history. */
 const VERSIONS_MAX = 100
 
 export class RuntimeConfig implements Component {
@@ -58,12 +58,12 @@ export class RuntimeConfig implements Component {
   async stop(): Promise<void> {}
 
   warnings(): readonly string[] {
-    const problems = this.#problems.map((problem) => `the configuration that was set at run time is not in force here: ${problem}`)
+    const problems = this.#problems.map((problem) => `the runtime configuration could not be applied on this node: ${problem}`)
     const waiting = [...this.afterRestart.keys()]
-    return waiting.length === 0 ? problems : [...problems, `${waiting.join(', ')}: set at run time, in force after a restart of this node`]
+    return waiting.length === 0 ? problems : [...problems, `${waiting.join(', ')}: changed at run time, takes effect after a restart of this node`]
   }
 
-  /** Values that the next start of this node will find changed, by path; undefined for what the files say. */
+  /** Changes that need a restart of this node, by path. Undefined means that the override was removed. */
   get afterRestart(): ReadonlyMap<string, string | undefined> {
     const { values } = this.versions[0] ?? NO_RUNTIME_VALUES
     const changes = changesOf(this.#target.startedWith.values, values).filter(({ path }) => needsRestart(path))
@@ -75,7 +75,7 @@ export class RuntimeConfig implements Component {
     return [...this.#versions.entries.values()].sort((a, b) => b.version - a.version)
   }
 
-  /** Sets values, or with null leaves them to the files. Rejects with configInvalid when this node could not run with them. */
+  /** Sets overrides; null removes one. Rejects with configInvalid if the result is invalid on this node. */
   change(given: ReadonlyMap<string, string | null>, caller: Caller): Promise<ConfigVersion> {
     return this.#commit((values) => {
       const changed = new Map(Object.entries(values))
@@ -87,10 +87,10 @@ export class RuntimeConfig implements Component {
     }, caller)
   }
 
-  /** Sets all values as they were in a version; in version 0 there were none. That is a new version, too. Rejects with notFound for one that is not kept. */
+  /** Creates a new version with the overrides of an earlier one; version 0 has none. Rejects with notFound if it is not in the history. */
   async rollBack(version: number, caller: Caller): Promise<ConfigVersion> {
     const wanted = version === 0 ? NO_RUNTIME_VALUES : this.versions.find((kept) => kept.version === version)
-    if (wanted === undefined) throw new PlatformError(ERROR_CODES.notFound, `version ${version} of the configuration is not kept`)
+    if (wanted === undefined) throw new PlatformError(ERROR_CODES.notFound, `version ${version} of the configuration is not in the history`)
     return this.#commit(() => wanted.values, caller)
   }
 
@@ -104,7 +104,7 @@ export class RuntimeConfig implements Component {
       const problems = await this.#target.check({ version, values })
       if (problems.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, problems.join('\n'))
       const entry = { version, values, changes, changedMs: this.#clock.realtime(), changedBy: name, address }
-      // Somebody else may have made this version meanwhile.
+      // A concurrent change may have taken this version number.
       if (!(await this.#versions.add(nameOf(version), entry))) continue
       await this.#adopting
       await this.#versions.remove(nameOf(version - VERSIONS_MAX))
@@ -123,7 +123,7 @@ export class RuntimeConfig implements Component {
   }
 }
 
-/** Names sort as versions do. */
+/** Zero-padded, so that names sort in version order. */
 const nameOf = (version: number): string => String(version).padStart(9, '0')
 
 function changesOf(before: RuntimeValues['values'], after: RuntimeValues['values']): readonly ValueChange[] {
@@ -133,7 +133,7 @@ function changesOf(before: RuntimeValues['values'], after: RuntimeValues['values
     .filter((change) => change.before !== change.after)
 }
 
-/** What this program, or a later one, has stored. */
+/** Validates loosely, because a newer release may have written the entry. */
 function readVersion(stored: unknown): ConfigVersion | undefined {
   const { version, values } = (stored ?? {}) as Partial<ConfigVersion>
   return Number.isSafeInteger(version) && typeof values === 'object' ? (stored as ConfigVersion) : undefined

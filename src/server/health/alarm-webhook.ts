@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells a server of the operator of each alarm. At most one request is under way; what waits is the newest state of each alarm, so nothing piles up.
+// Posts alarm changes to a webhook, one request at a time. Only the latest state of each alarm is queued, which bounds the backlog.
 import type { Alarm, AlarmName, Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -13,9 +13,8 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 
 const ANSWER_MS_MAX = 5_000
 const ATTEMPTS_MAX = 5
-/** Before the second attempt; doubled before each further one. */
 const RETRY_BACKOFF = { initialMs: 1_000, maxMs: Number.POSITIVE_INFINITY }
-/** Statuses below 500 that can be another one the next time. */
+/** Statuses below 500 that are worth retrying. */
 const PASSING: readonly number[] = [408, 425, 429]
 
 export interface WebhookPorts {
@@ -33,14 +32,14 @@ export class AlarmWebhook implements Component {
   readonly #node: Pick<Config, 'nodeId' | 'clusterName'>
   readonly #sleeper: Sleeper
   readonly #waiting = new Map<AlarmName, Alarm>()
-  /** Empty: nobody is told. */
+  /** Empty if the webhook is disabled. */
   #url: string
   #isSending = false
   #isStopped = false
 
   constructor(ports: WebhookPorts, config: Config, alarms: Alarms) {
     this.#ports = { ...ports, logger: ports.logger.scope('alarm') }
-    this.#failures = ports.metrics.counter('robustmq_alarm_webhook_failures_total', 'Alarms that alarm.webhook was not told of.')
+    this.#failures = ports.metrics.counter('robustmq_alarm_webhook_failures_total', 'Alarm notifications that could not be delivered to alarm.webhook.')
     this.#sleeper = new Sleeper(ports.clock)
     this.#node = config
     this.#url = config.alarm.webhook
@@ -78,7 +77,7 @@ export class AlarmWebhook implements Component {
     let problem = ''
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await this.#sleeper.sleep(backoffMs(RETRY_BACKOFF, attempt - 1))
-      // A newer state of the alarm takes its place.
+      // A newer state of the same alarm supersedes this one.
       if (this.#isStopped || this.#waiting.has(alarm.name) || this.#url === '') return
       const headers = { 'content-type': 'application/json' }
       const outcome = await http?.send({ method: 'POST', url: this.#url, headers, body: this.#bodyOf(alarm), timeoutMs: ANSWER_MS_MAX })
@@ -88,10 +87,10 @@ export class AlarmWebhook implements Component {
       if (outcome.kind === 'answered' && outcome.status < 500 && !PASSING.includes(outcome.status)) break
     }
     this.#failures.add(1)
-    logger.log('warn', 'alarm.webhook could not be told of an alarm', { alarm: alarm.name, problem })
+    logger.log('warn', 'failed to deliver an alarm to alarm.webhook', { alarm: alarm.name, problem })
   }
 
-  /** `text` is what chat servers show of it. */
+  /** Chat services display the `text` field. */
   #bodyOf({ name, severity, message, raisedMs, clearedMs }: Alarm): string {
     const { nodeId, clusterName } = this.#node
     const state = clearedMs === undefined ? 'raised' : 'cleared'

@@ -10,10 +10,10 @@ const ALARM = z
   .object({
     name: z.enum(ALARM_NAMES),
     node: z.number().int().describe('Node that raised it.'),
-    severity: z.enum(['warning', 'critical']).describe('"critical": clients are held up, or data is less safe than it should be.'),
+    severity: z.enum(['warning', 'critical']).describe('"critical": clients are blocked or durability is reduced.'),
     message: z.string().describe('What is wrong, and what to do about it.'),
     raisedAt: TIME,
-    clearedAt: TIME.optional().describe('Missing while it lasts.'),
+    clearedAt: TIME.optional().describe('Absent while the alarm is active.'),
   })
   .meta({ id: 'Alarm' })
 
@@ -24,10 +24,10 @@ export function alarmRoute(nodes: EveryNode, alarms: Alarms): ApiRoute {
       method: 'get',
       path: '/alarms',
       tag: 'Node',
-      summary: 'List the alarms of all nodes, the newest first',
+      summary: 'List the alarms of all nodes, newest first',
       role: 'viewer',
       query: z.object({
-        cleared: z.enum(['true', 'false']).optional().describe('true: the last ones that are over, in place of those that last.'),
+        cleared: z.enum(['true', 'false']).optional().describe('If true, lists recently cleared alarms instead of active ones.'),
         ...NODE_QUERY,
       }),
       reply: z.object({ data: z.array(ALARM), meta: z.object(MISSING_NODES) }),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What can go wrong between nodes: copies of logs and metadata are missing, a link is down, or clocks disagree.
+// Cluster health checks: lost quorum, under-replication, broken links and clock skew.
 import type { Alarms } from '#base/alarms'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -8,9 +8,9 @@ import type { Look } from './health-watch.ts'
 
 export interface ReplicatedGroup {
   readonly kind: 'metadata' | 'offset' | 'data' | 'log'
-  /** 0 while none is known. */
+  /** The leader's node id, or 0 if unknown. */
   readonly leader: number
-  /** Told by the leader: members that do not answer, or lag behind. */
+  /** Members that are unreachable or lagging. Only the leader reports them. */
   readonly absent: readonly number[]
 }
 
@@ -21,8 +21,8 @@ export function lookAtReplicas(alarms: Alarms, groups: () => readonly Replicated
     const short = all.filter(({ absent }) => absent.length > 0)
     const nodes = [...new Set(short.flatMap(({ absent }) => absent))].sort((a, b) => a - b)
     const problems = [
-      ...(leaderless.length > 0 ? [`no majority of the nodes is reached for ${counted(leaderless)}`] : []),
-      ...(short.length > 0 ? [`node ${nodes.join(', ')} does not answer or lags behind, so copies are missing of ${counted(short)}`] : []),
+      ...(leaderless.length > 0 ? [`no quorum for ${counted(leaderless)}`] : []),
+      ...(short.length > 0 ? [`node ${nodes.join(', ')} is unreachable or lagging, leaving ${counted(short)} under-replicated`] : []),
     ]
     alarms.tell(
       'replicas',
@@ -35,12 +35,12 @@ function counted(groups: readonly ReplicatedGroup[]): string {
   const logs = groups.filter(({ kind }) => kind === 'log').length
   const parts = [
     ...(logs > 0 ? [`${logs} ${logs === 1 ? 'log' : 'logs'}`] : []),
-    ...(groups.length > logs ? [`${groups.length - logs} of the metadata`] : []),
+    ...(groups.length > logs ? [`${groups.length - logs} metadata ${groups.length - logs === 1 ? 'group' : 'groups'}`] : []),
   ]
   return parts.join(' and ')
 }
 
-/** `relays`: the relay of each peer that is not reached directly. */
+/** `relays` maps each peer that has no direct link to the node that relays for it. */
 export function lookAtLinks(alarms: Alarms, relays: () => ReadonlyMap<number, number>): Look {
   return () => {
     const detours = [...relays()].map(([peer, relay]) => `node ${peer} is reached only through node ${relay}`)
@@ -48,9 +48,9 @@ export function lookAtLinks(alarms: Alarms, relays: () => ReadonlyMap<number, nu
   }
 }
 
-/** Looks between two comparisons of clocks. */
+/** Clocks are compared once in this many checks. */
 const COMPARE_EVERY = 10
-/** Sessions, expiries and logins count in seconds. */
+/** Sessions, expiry and tokens have a resolution of seconds, so smaller skew is harmless. */
 const APART_MS = 2_000
 const TOGETHER_MS = 1_000
 
@@ -69,17 +69,17 @@ export function lookAtClocks(alarms: Alarms, nodes: EveryNode, clock: Clock): Lo
       .filter(({ aheadMs }) => Math.abs(aheadMs) >= (isApart ? TOGETHER_MS : APART_MS))
     isApart = apart.length > 0
     const named = apart.map(
-      ({ node, aheadMs }) => `that of node ${node} is ${(Math.abs(aheadMs) / 1000).toFixed(1)} s ${aheadMs > 0 ? 'ahead' : 'behind'}`,
+      ({ node, aheadMs }) => `node ${node} is ${(Math.abs(aheadMs) / 1000).toFixed(1)} s ${aheadMs > 0 ? 'ahead' : 'behind'}`,
     )
     alarms.tell(
       'clock',
-      isApart ? `the clocks of the nodes disagree: ${named.join(', ')} of the one here; let NTP set all of them` : undefined,
+      isApart ? `clock skew relative to this node: ${named.join(', ')}; synchronize all nodes with NTP` : undefined,
     )
   }
   return () => {
     if (looks++ % COMPARE_EVERY !== 0) return
     void compare().catch((error: unknown) => {
-      // A node that cannot answer now is asked again.
+      // The next comparison retries.
       if (!isPlatformError(error)) throw error
     })
   }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Looks once a second at what can go wrong with a node of any role, and shows all alarms as warnings of /health/ready.
+// Runs the node's health checks once a second, and reports active alarms as warnings of /health/ready.
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Clock, Timer } from '#base/port/clock'
 
-/** One thing that is watched. `lateMs`: how much later than it should the look comes, because the process did other work or none. */
+/** A periodic check. `lagMs` is how late its timer fired because the event loop was blocked or the process suspended. */
 export type Look = (lateMs: number) => void
 
 export const LOOK_MS = 1_000

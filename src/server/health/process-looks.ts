@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What can go wrong with the process itself: it stands still for too long, or runs short of file descriptors.
+// Process health checks: event-loop stalls and file descriptor exhaustion.
 import type { Alarms } from '#base/alarms'
 import { LOOK_MS, type Look } from './health-watch.ts'
 
-/** Looks that count together. */
+/** Length of the sliding window, in checks. */
 const STALL_LOOKS = 30
-/** Shares of their time in which the process did not get to its work: clients wait for it, and other nodes may take it for dead. */
+/** Stalled fractions of the window that raise and clear the alarm. Stalls delay clients and can make peers consider the node dead. */
 const STALLED_SHARE = 0.1
 const FLOWING_SHARE = 0.03
-/** Of a timer of a busy process. */
+/** Timer lag up to this is normal for a busy process. */
 const ORDINARY_LATE_MS = 100
 
 export function lookAtStalls(alarms: Alarms): Look {
@@ -22,12 +22,12 @@ export function lookAtStalls(alarms: Alarms): Look {
     const advice = 'the machine is overloaded, out of memory, or was suspended'
     alarms.tell(
       'event_loop',
-      isStalled ? `the node stood still for ${(totalMs / 1000).toFixed(1)} s of the last 30 s: ${advice}` : undefined,
+      isStalled ? `the event loop stalled for ${(totalMs / 1000).toFixed(1)} s of the last 30 s: ${advice}` : undefined,
     )
   }
 }
 
-/** Of descriptors, or of the connections that they leave room for. */
+/** Usage of file descriptors, or of the connection limit derived from them. */
 export interface Room {
   readonly used: number
   readonly max: number
@@ -42,7 +42,7 @@ export function lookAtOpenFiles(alarms: Alarms, rooms: () => readonly Room[]): L
     const share = isScarce ? AMPLE_SHARE : SCARCE_SHARE
     const scarce = rooms().find(({ used, max }) => used >= max * share)
     isScarce = scarce !== undefined
-    const advice = 'raise the limit on open files (ulimit -n), or clients are turned away'
+    const advice = 'raise the limit on open files (ulimit -n), or connections will be refused'
     alarms.tell('open_files', scarce && `${scarce.used} of ${scarce.max} file descriptors are in use: ${advice}`)
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks parts of all nodes, and answers for those of this one. A node on its own has nobody else to ask.
+// Scatter-gather queries and merged live feeds across the cluster. Each layer registers handlers under a name and can then call them
+// on any node. Calls to the local node bypass the network.
 import { assert } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -29,16 +30,16 @@ import {
   type Question,
 } from './question-wire.ts'
 
-/** How a node meets the others. */
+/** RPC access to the rest of the cluster. A standalone node has none. */
 export interface OtherNodes {
   readonly server: RpcServer
   readonly client: Pick<RpcClient, 'unary' | 'serverStream'>
-  /** As of now. */
+  /** The current ids of all other nodes. */
   readonly others: () => readonly number[]
 }
 
 const ANSWER_MS = 1_000
-/** What a node answers that cannot tell now, or not at all. */
+/** Errors that mark a node as missing from the result instead of failing the whole query. */
 const SILENCE = [ERROR_CODES.unreachable, ERROR_CODES.outcomeUnknown, ERROR_CODES.notReady, ERROR_CODES.stopping]
 
 export class AllNodes implements EveryNode {
@@ -67,7 +68,7 @@ export class AllNodes implements EveryNode {
   }
 
   share<Q extends Questions>(part: NodePart, questions: Q): PartOfNodes<Q> {
-    assert(!this.#parts.has(part), 'a part is shared once')
+    assert(!this.#parts.has(part), 'a query service is registered only once')
     this.#parts.set(part, questions)
     const at: PartOfNodes<Q>['at'] = async (node, question, parameters, withinMs = ANSWER_MS) => {
       const value =
@@ -95,7 +96,7 @@ export class AllNodes implements EveryNode {
   }
 
   shareFeed<R, T>(part: NodePart, feed: Feed<R, T>): FeedOfNodes<R, T> {
-    assert(!this.#feeds.has(part), 'a feed is shared once')
+    assert(!this.#feeds.has(part), 'a feed is registered only once')
     this.#feeds.set(part, feed as Feed<never, unknown>)
     return async (request, node) => {
       const others = this.#othersOr(node)
@@ -110,7 +111,7 @@ export class AllNodes implements EveryNode {
     }
   }
 
-  /** The other nodes that are to be asked when `node` is wanted; undefined stands for all. */
+  /** The remote nodes to query for the selected `node`; undefined selects all. */
   #othersOr(node: number | undefined): readonly number[] {
     const others = this.#cluster?.others() ?? []
     if (node === undefined) return others
@@ -134,7 +135,7 @@ export class AllNodes implements EveryNode {
       return decodeAnswer(await client.unary(node, `${NODES_SERVICE}/${ASK}`, encodeQuestion(question), withinMs))
     } catch (error) {
       if (!isSilence(error)) throw error
-      throw new PlatformError(error.code, `node ${node} does not answer: ${error.message}`)
+      throw new PlatformError(error.code, `node ${node} did not respond: ${error.message}`)
     }
   }
 
@@ -147,7 +148,7 @@ export class AllNodes implements EveryNode {
     const questions = this.#parts.get(part)
     if (questions === undefined) return encodeAnswer({ isAbsent: true })
     if (!Object.hasOwn(questions, question))
-      throw new PlatformError(ERROR_CODES.notReady, `this node is of a version that does not know the question '${part}/${question}'`)
+      throw new PlatformError(ERROR_CODES.notReady, `the version of this node does not support the query '${part}/${question}'`)
     return encodeAnswer({ value: await questions[question]?.(...(parameters as never[])) })
   }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happens at several nodes, in one feed: that of this node, and a stream from each of the others.
+// Merges the local live feed with a stream from each remote node, reconnecting streams that fail.
 
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -10,19 +10,19 @@ import { parseJson } from '#base/text/json'
 import type { Feed } from '#contract/client/cluster/every-node'
 import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 
-/** Values that wait for a slow reader. */
+/** Limits the values buffered for a slow reader. */
 const WAITING_MAX = 1_000
 const RETRY_MS = 2_000
-/** Whoever asks for the feed waits so long for nodes that are slow to begin. */
+/** How long opening the feed waits for the remote streams to start. */
 const BEGIN_MS = 1_000
 
 type Follow = (node: number, handler: RpcStreamHandler) => RpcStream
 
 interface Source {
   stream: RpcStream | undefined
-  /** Until the next attempt. */
+  /** The pending reconnect. */
   timer: Timer | undefined
-  /** The reader was told so. */
+  /** Whether the reader has been notified that this node is unreachable. */
   isSilent: boolean
 }
 
@@ -32,14 +32,14 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   readonly #follow: Follow
   readonly #joined: LiveFeed<T, T>
   readonly #sources = new Map<number, Source>()
-  /** Whether it ends with the feed of this node. */
+  /** If there is a local feed, the merged feed ends with it. */
   readonly #hasOwn: boolean
   #isClosed = false
-  /** Nodes that have neither begun to tell nor failed. */
+  /** Nodes whose stream has neither started nor failed yet. */
   readonly #beginning: Set<number>
   readonly #sleeper: Sleeper
 
-  /** `own`: what happens here, if that is wanted. */
+  /** `local` is undefined when only remote nodes are selected. */
   constructor(
     clock: Clock,
     feed: Pick<Feed<never, T>, 'lost' | 'silent'>,
@@ -70,7 +70,7 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
     }
   }
 
-  /** Resolves when nothing is missed any more of what happens at the nodes that answer. */
+  /** Resolves once every remote stream has started or failed, or after a timeout. */
   async begun(): Promise<void> {
     if (this.#beginning.size > 0) await this.#sleeper.sleep(BEGIN_MS)
   }
@@ -111,7 +111,7 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
       onMessage: (message) => {
         source.isSilent = false
         this.#hasBegun(node)
-        // The first message is empty: it says that the other node tells from now on.
+        // An empty first message confirms that the remote feed is open.
         if (message.length === 0) return
         const value = parseJson(message)
         this.#joined.push(value === undefined ? this.#feed.lost(1) : (value as T))
@@ -138,7 +138,7 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   }
 }
 
-/** Sends what happens here to another node. Undefined for a node where nothing of the kind happens. */
+/** Streams a local feed to another node, with backpressure. `opening` is undefined if this node has no such feed. */
 export function serveFeed(opening: Promise<AsyncIterableIterator<unknown>> | undefined, sink: RpcSink): RpcSource {
   let wake: (() => void) | undefined
   let feed: AsyncIterableIterator<unknown> | undefined

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// How parts of other nodes are asked. A null among the parameters stands for undefined.
+// Wire format of queries between nodes. A null parameter stands for undefined.
 //
-//   question := JSON {"version": 1, "part", "question", "parameters": […]}
-//   answer   := JSON {"value"?}, or JSON {"isAbsent": true} of a node that does not have the part
+//   query := JSON {"version": 1, "part", "question", "parameters": […]}
+//   reply := JSON {"value"?}, or JSON {"isAbsent": true} from a node without the service named by "part"
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseJsonObject } from '#base/text/json'
@@ -26,12 +26,12 @@ export interface Answer {
 
 export const encodeQuestion = (question: Question): Buffer => Buffer.from(JSON.stringify({ version: VERSION, ...question }))
 
-/** Throws notReady for a question that only another version of the program understands. */
+/** Throws notReady for a query that this version does not understand. */
 export function decodeQuestion(bytes: Buffer): Question {
   const { version, part, question, parameters } = parseJsonObject(bytes) ?? {}
   const known = NODE_PARTS.find((name) => name === part)
   if (version !== VERSION || known === undefined || typeof question !== 'string' || !Array.isArray(parameters))
-    throw new PlatformError(ERROR_CODES.notReady, 'this node is of a version that does not know what it is asked')
+    throw new PlatformError(ERROR_CODES.notReady, 'the version of this node does not support the query')
   return { part: known, question, parameters: parameters.map((parameter: unknown) => parameter ?? undefined) }
 }
 

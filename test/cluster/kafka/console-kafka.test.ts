@@ -34,7 +34,7 @@ test('a topic is made and looked into, and the offsets of its group are reset, i
   await producer.disconnect()
   const api = await ConnectorApi.login(node.process.httpPort)
   await api.ask('POST', '/kafka/groups/billing/reset', { topic: 'orders', to: 'latest' })
-  const tabs = page.getByRole('navigation', { name: 'Parts' })
+  const tabs = page.getByRole('navigation', { name: 'Tabs' })
   await tabs.getByRole('link', { name: 'Messages' }).click()
   for (const partition of [0, 1]) await page.getByRole('button', { name: `partition ${partition} order ${partition}` }).waitFor()
 

@@ -118,7 +118,7 @@ describe(`the admin API (seed ${SEED})`, () => {
       for (const who of ['nobody', 'expired', 'damaged', ...ROLES, ...ROLES.map((name) => `key of a ${name}`)]) {
         const { status, text } = await call(request, who)
         const rank = ROLES.findIndex((name) => who.endsWith(name))
-        const isRefused = status === 401 || (status === 403 && text.includes('this takes the role'))
+        const isRefused = status === 401 || (status === 403 && text.includes('this requires the role'))
         const expected = role === 'anyone' || (rank !== -1 && rank >= ROLES.indexOf(role)) ? 'let in' : rank === -1 ? 401 : 403
         const isRight = expected === 'let in' ? role === 'anyone' || !isRefused : status === expected && isRefused
         if (!isRight || !statuses.includes(status)) wrong.push(`${method} ${path} for ${who}: ${status} ${text}, expected ${expected}`)

@@ -124,7 +124,7 @@ describe('the pages of the admin port', () => {
     const headers = { authorization: `Bearer ${await login(http)}` }
     const deleted = await fetch(`${http}/api/v1/operators/guest`, { method: 'DELETE', headers })
     assert.equal(deleted.status, 204)
-    await page.getByText('The login has ended').waitFor()
+    await page.getByText('Your login has expired').waitFor()
     await page.keyboard.press('Escape')
     await logIn(page)
     await page.getByText('role admin').waitFor()
@@ -173,7 +173,7 @@ describe('the pages of the admin port', () => {
     for (const [section, text] of [
       ['Sessions', 'archive'],
       ['Subscriptions', 'plant/#'],
-      ['Shared groups', 'workers'],
+      ['Shared subscriptions', 'workers'],
       ['Topics', 'plant/line1'],
       ['Retained', '{"watts": 230}'],
       ['Delayed', 'plant/shift'],
@@ -188,7 +188,7 @@ describe('the pages of the admin port', () => {
     await eventually(async () => assert.equal(await page.getByRole('list', { name: 'Nodes' }).getByText('Ready').count(), 3))
 
     await page.getByRole('link', { name: 'Events', exact: true }).click()
-    await page.getByText('Follows').waitFor()
+    await page.getByRole('status').getByText('Live').waitFor()
     // Other nodes tell their events from a moment later on.
     await eventually(async () => {
       await (await client(context, 'comes-late', 3)).endAsync()
@@ -218,9 +218,9 @@ describe('the pages of the admin port', () => {
     await dialog.getByRole('button', { name: 'Add', exact: true }).click()
     await dialog.getByRole('alert').getByText('file:').waitFor()
     await dialog.getByLabel('file', { exact: true }).fill('notes.jsonl')
-    await dialog.getByText('Try it with a message').click()
-    await dialog.getByLabel('Its topic').fill('notes/a')
-    await dialog.getByRole('button', { name: 'Show what is sent' }).click()
+    await dialog.getByText('Test with a sample message').click()
+    await dialog.getByLabel('Sample topic').fill('notes/a')
+    await dialog.getByRole('button', { name: 'Preview' }).click()
     await dialog.getByText('"topic": "notes/a"').waitFor()
     await dialog.getByRole('button', { name: 'Add', exact: true }).click()
     const row = page.getByRole('row', { name: 'notes' })
@@ -230,7 +230,7 @@ describe('the pages of the admin port', () => {
     await untilCarried(row, 1)
     await row.getByRole('button', { name: 'Delete' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
-    await page.getByText('no connector carries them').waitFor()
+    await page.getByText('There are no connectors').waitFor()
   })
 
   it('shows what the target of a connector has refused, and sends it again', async (context) => {
@@ -249,23 +249,23 @@ describe('the pages of the admin port', () => {
     await row.getByText('422 not today').waitFor()
     await row.getByText('open up').waitFor()
     isClosed = false
-    await row.getByRole('button', { name: 'Send again' }).click()
-    await page.getByText('The target has taken everything').waitFor()
+    await row.getByRole('button', { name: 'Replay' }).click()
+    await page.getByText('There are no dead letters').waitFor()
     await api.remove('hook')
   })
 
   it('publishes a message, and finds it among those of the topic', async (context) => {
     const page = await open(context, '/#/topics/hall%2Flamp')
     await logIn(page)
-    await page.getByText('No message of this topic is stored').waitFor()
+    await page.getByText('This topic has no stored messages').waitFor()
     await page.getByRole('button', { name: 'Publish' }).click()
     await page.getByLabel('Payload', { exact: true }).fill('{"on": true}')
     await page.getByRole('dialog').getByRole('button', { name: 'Publish' }).click()
-    await page.getByText('The message is published').waitFor()
+    await page.getByText('The message was published').waitFor()
     await page.getByLabel('Payloads').selectOption('hex')
     await page.getByRole('button', { name: '7b226f6e22' }).click()
     await page.getByText('7b 22 6f 6e 22 3a 20 74 72 75 65 7d').waitFor()
-    await page.getByLabel('Begin').selectOption('earliest')
+    await page.getByLabel('Start').selectOption('earliest')
     await page.getByRole('button', { name: '7b226f6e22' }).waitFor()
   })
 
@@ -278,7 +278,7 @@ describe('the pages of the admin port', () => {
     await page.getByLabel('Client id').fill('narrow')
     await page.getByLabel('Topic').fill('hall/door')
     await page.keyboard.press('Enter')
-    await page.getByText('This keeps the messages away').waitFor()
+    await page.getByText('1 problem is blocking delivery').waitFor()
     await page.getByText("subscribed to 'Hall/door', which does not match the topic: it differs in upper and lower case").waitFor()
   })
 
@@ -289,15 +289,15 @@ describe('the pages of the admin port', () => {
     await page.getByLabel('User name', { exact: true }).fill('meter-7')
     await page.getByLabel('Password', { exact: true }).fill(PASSWORD)
     await page.getByRole('button', { name: 'Create', exact: true }).click()
-    await page.getByText('meter-7 is created').waitFor()
-    await page.getByRole('link', { name: 'Rules' }).click()
-    await page.getByRole('button', { name: 'Set a rule' }).click()
+    await page.getByText('meter-7 was created').waitFor()
+    await page.getByRole('link', { name: 'ACL rules' }).click()
+    await page.getByRole('button', { name: 'Add rule' }).click()
     await page.getByLabel('Name', { exact: true }).fill('no-secrets')
-    await page.getByLabel('It', { exact: true }).selectOption('deny')
+    await page.getByLabel('Permission', { exact: true }).selectOption('deny')
     await page.getByLabel('Topics').fill('secret/#')
     await page.getByLabel('Only these users').fill('meter-7')
-    await page.getByRole('button', { name: 'Set', exact: true }).click()
-    await page.getByText('Rule no-secrets is in force').waitFor()
+    await page.getByRole('button', { name: 'Save', exact: true }).click()
+    await page.getByText('Rule no-secrets was saved').waitFor()
 
     // Another node has the user and the rule a moment later.
     const other = await ConnectorApi.login(cluster.process(2).httpPort, PASSWORD)
@@ -316,7 +316,7 @@ describe('the pages of the admin port', () => {
     await page.getByLabel('Password', { exact: true }).fill(PASSWORD)
     await page.getByLabel('Role', { exact: true }).selectOption('operator')
     await page.getByRole('button', { name: 'Create', exact: true }).click()
-    await page.getByText('ann may log in').waitFor()
+    await page.getByText('ann was created').waitFor()
 
     await page.getByRole('link', { name: 'API keys' }).click()
     await page.getByRole('button', { name: 'Create key' }).click()
@@ -327,18 +327,18 @@ describe('the pages of the admin port', () => {
     assert.equal(await statusOfKey(), 200)
     await page.getByRole('button', { name: 'Delete' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
-    await page.getByText('No program has a key').waitFor()
+    await page.getByText('There are no API keys').waitFor()
     assert.equal(await statusOfKey(), 401)
 
     await page.getByRole('button', { name: 'Log out' }).click()
     await logIn(page, 'ann')
-    await page.getByText('shown to the role admin only').waitFor()
+    await page.getByText('requires the admin role').waitFor()
     assert.equal(await page.getByRole('button', { name: 'Create' }).count(), 0)
     await page.getByRole('button', { name: 'Change my password' }).click()
     await page.getByLabel('Old password').fill(PASSWORD)
     await page.getByLabel('New password').fill('another password')
     await page.getByRole('button', { name: 'Change', exact: true }).click()
-    await page.getByText('The login has ended').waitFor()
+    await page.getByText('Your login has expired').waitFor()
   })
 
   it('speaks MQTT to the node that serves it, past the content policy of no page', async (context) => {

@@ -175,7 +175,7 @@ it('missing copies raise an alarm that every node lists, which is a warning, and
     const answer = await fetch(`${httpOf(1)}/api/v1/alarms`, { headers: { authorization: `Bearer ${token}` } })
     const { data, meta } = (await answer.json()) as Answer
     // Each node tells of the groups that it leads.
-    const alarm = data.find(({ node, message }) => node === 2 && /^node 3 does not answer or lags behind/.test(message))
+    const alarm = data.find(({ node, message }) => node === 2 && /^node 3 is unreachable or lagging/.test(message))
     return meta.missingNodes?.join() === '3' ? alarm : undefined
   })
   assert.equal(raised.name, 'replicas')
@@ -184,7 +184,7 @@ it('missing copies raise an alarm that every node lists, which is a warning, and
   await eventually(async () => {
     const { warnings = [] } = (await (await fetch(`${httpOf(2)}/health/ready`)).json()) as { readonly warnings?: readonly string[] }
     assert.ok(
-      warnings.some((warning) => warning.startsWith('alarms: node 3 does not answer')),
+      warnings.some((warning) => warning.startsWith('alarms: node 3 is unreachable')),
       String(warnings),
     )
   })

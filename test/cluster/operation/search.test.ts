@@ -142,19 +142,19 @@ describe('asking the log', () => {
       for (const [label, text] of Object.entries(fields)) await page.getByLabel(label).fill(text)
       await page.getByRole('button', { name: 'Search' }).click()
     }
-    const [found, chart] = [page.getByRole('region', { name: 'Found' }), page.getByRole('region', { name: 'Chart' })]
+    const [found, chart] = [page.getByRole('region', { name: 'Results' }), page.getByRole('region', { name: 'Chart' })]
 
     await search({ 'Topic or filter': 'plant/#', Condition: 'payload.temp >' })
     await found.getByRole('alert').getByText('Where:').waitFor()
     await page.getByLabel('Lines').selectOption('topic')
-    await search({ Condition: 'payload.temp >= 150', 'Value to draw': 'payload.temp' })
+    await search({ Condition: 'payload.temp >= 150', 'Value to plot': 'payload.temp' })
     await chart.getByRole('img', { name: /^Values from [12]\d\d/ }).waitFor()
     await chart.getByText('plant/2').waitFor()
     await found.getByRole('button', { name: 'More' }).click()
     await found.getByRole('listitem').nth(99).waitFor()
-    await chart.getByText(`Looked at ${READINGS + ODD_PAYLOADS.length} messages. Skipped ${ODD_PAYLOADS.length}`).waitFor()
+    await chart.getByText(`Scanned ${READINGS + ODD_PAYLOADS.length} messages. Skipped ${ODD_PAYLOADS.length}`).waitFor()
 
-    await search({ 'Topic or filter': 'notes/#', Condition: '', 'Value to draw': '' })
+    await search({ 'Topic or filter': 'notes/#', Condition: '', 'Value to plot': '' })
     await page.reload()
     await chart.getByText(`notes/${MARKUP}`).waitFor()
     await found.getByText(MARKUP, { exact: true }).waitFor()

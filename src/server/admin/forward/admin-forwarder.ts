@@ -32,7 +32,7 @@ export interface ForwardingPeers {
 export interface Destination {
   /** In order of preference. */
   readonly roles: readonly ServingRole[]
-  /** This node answers by itself when no node with one of the roles does. */
+  /** Whether this node serves the request itself when no node with one of the roles is reachable. */
   readonly hasLocalFallback: boolean
 }
 
@@ -75,7 +75,7 @@ async function serve(app: Hono, exchange: HttpExchange): Promise<void> {
   await exchange.send({ status: response.status, ...headOf(response) }, response.body)
 }
 
-/** Undefined when this node is to answer. */
+/** Returns undefined if the request should be served locally. */
 async function forward(context: Context, options: ForwardingOptions): Promise<Response | undefined> {
   const request = context.req.raw
   const destination = options.destinationOf(request.method, new URL(request.url))

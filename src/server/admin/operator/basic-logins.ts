@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Operators who send their password with every request, by HTTP Basic. The password is hashed once: its login is kept until the token ends.
+// HTTP Basic authentication for operators. Password hashing is slow, so each login is cached until its token expires.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Hashing } from '#base/port/hashing'
@@ -11,7 +11,7 @@ const LOGINS_MAX = 1_000
 export class BasicLogins {
   readonly #access: OperatorAccess
   readonly #hashing: Pick<Hashing, 'hash'>
-  /** By the hash of the credentials, the oldest first. Requests that come together wait for one login. */
+  /** Keyed by a hash of the credentials, oldest first. Concurrent requests share one login. */
   readonly #logins = new Map<string, Promise<Login>>()
 
   constructor(access: OperatorAccess, hashing: Pick<Hashing, 'hash'>) {
@@ -19,7 +19,7 @@ export class BasicLogins {
     this.#hashing = hashing
   }
 
-  /** As `OperatorAccess.identify`, and by the password of an operator too. Rejects with quotaExceeded when the password was not looked at. */
+  /** Like `OperatorAccess.identify`, but also accepts an operator's password. Rejects with quotaExceeded when throttled. */
   async identify(authorization: string, address: string): Promise<Caller | undefined> {
     const known = this.#access.identify(authorization, address)
     const encoded = /^basic +(\S+)$/i.exec(authorization.trim())?.[1]
@@ -37,7 +37,7 @@ export class BasicLogins {
     return await this.#callerOf(key, login, address)
   }
 
-  /** Forgets a login that stands for nobody: it has failed or expired, or the operator has another password. */
+  /** Evicts the cached login if it failed or expired, or if the password has changed. */
   async #callerOf(key: string, pending: Promise<Login>, address: string): Promise<Caller | undefined> {
     let caller: Caller | undefined
     try {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operator `admin` of a new cluster: there is no default password, and none has to be given.
+// Creates the `admin` operator of a new cluster. There is no default password: it is configured or randomly generated.
 import { parseStoredPassword, verifyPassword } from '#base/password'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
@@ -11,13 +11,13 @@ const PASSWORD_BYTES = 18
 
 export interface Operators {
   readonly operators: ClusterTable<Operator>
-  /** An operator with this password, not stored yet. */
+  /** Builds an operator record with a hashed password, without storing it. */
   prepare(role: Operator['role'], password: string, createdMs?: number): Promise<Operator>
 }
 
 type FirstPorts = Pick<Ports, 'disk' | 'random' | 'hashing' | 'logger'>
 
-/** `given`: the password of the configuration, '' for none. It is in force after each start, so that a forgotten one can be replaced. */
+/** `configured` is the password from the configuration, or ''. It is applied on every start, which allows resetting a lost password. */
 export async function ensureFirstOperator(access: Operators, ports: FirstPorts, given: string): Promise<void> {
   if (given !== '') await usePassword(access, ports, given)
   else if (access.operators.entries.size === 0) await drawPassword(access, ports)
@@ -29,13 +29,13 @@ async function usePassword(access: Operators, ports: FirstPorts, given: string):
   if (stored !== undefined && (await verifyPassword(ports.hashing, Buffer.from(given), stored))) return
   const operator = await access.prepare('admin', given, before?.createdMs)
   if (before !== undefined) await access.operators.put(FIRST_OPERATOR, operator)
-  // Another node that starts at the same time may have added the same operator: logins with that one must stay good.
+  // A node starting concurrently may have added the operator already; overwriting it would invalidate its tokens.
   else if (!(await access.operators.add(FIRST_OPERATOR, operator))) await usePassword(access, ports, given)
 }
 
 async function drawPassword(access: Operators, { disk, random, logger }: FirstPorts): Promise<void> {
   const password = random.bytes(PASSWORD_BYTES).toString('base64url')
-  // Written first: after a crash in between, the next start draws another one.
+  // The file is written before the operator is stored, so a crash in between only makes the next start generate a new password.
   if (await disk.exists(ADMIN_PASSWORD_FILE)) await disk.remove(ADMIN_PASSWORD_FILE)
   const file = await disk.open(ADMIN_PASSWORD_FILE, 'create')
   try {
@@ -47,6 +47,6 @@ async function drawPassword(access: Operators, { disk, random, logger }: FirstPo
   await disk.syncDirectory('')
   const isFirst = await access.operators.add(FIRST_OPERATOR, await access.prepare('admin', password))
   if (isFirst)
-    logger.log('info', `the password of the operator ${FIRST_OPERATOR} is in a file`, { file: disk.fullPath(ADMIN_PASSWORD_FILE) })
+    logger.log('info', `the password of the operator ${FIRST_OPERATOR} was written to a file`, { file: disk.fullPath(ADMIN_PASSWORD_FILE) })
   else await disk.remove(ADMIN_PASSWORD_FILE)
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who makes a request of the admin API: an operator with a token from a login, or a program with an API key. Any node of the cluster can tell.
+// Authenticates admin API requests by login token or API key. Both are valid on every node of the cluster.
 //
 //   Authorization: Bearer token    Authorization: Bearer key-name ':' secret    Authorization: Basic base64(key-name ':' secret)
 //   token := base64url(JSON {"name", "revision", "expires": seconds since 1970}) '.' base64url(HMAC-SHA256)
@@ -17,14 +17,14 @@ import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
 
-/** Slows the guessing of passwords down. */
+/** Throttles password guessing. */
 export interface LoginGuard {
-  /** Resolves when the attempt may be looked at; otherwise it is to be refused. After 'go', `end` must be called. */
+  /** Resolves to 'go' if the password may be checked, after which `end` must be called. Any other result rejects the attempt. */
   begin(address: string, userName: string): Promise<'go' | 'blocked' | 'busy'>
   end(address: string, userName: string, outcome: 'right' | 'wrong' | 'undecided'): unknown
 }
 
-/** Tells the log who was refused, not each time. */
+/** Logs a refused login, with rate limiting. */
 export type TellRefused = (who: { readonly clientId: undefined; readonly address: string }, what: string, fields: LogFields) => void
 
 export type Login =
@@ -38,18 +38,18 @@ const TOKEN_KEY = 'token-key'
 /** The revision of a token that stands in for a node's local token. Those of operators are hexadecimal. */
 const LOCAL_REVISION = 'local'
 const KEY_BYTES = 32
-/** Checked in place of the password of an operator who does not exist, so that the answer takes as long. */
+/** Verified when the operator does not exist, so that response time does not reveal which names exist. */
 const DECOY = `scrypt$32768$8$1$${'A'.repeat(22)}==$${'A'.repeat(43)}=`
-/** Passwords that are checked at the same time: the pool that hashes them also serves the disk. */
+/** Limits concurrent password checks, because hashing shares its thread pool with disk I/O. */
 const LOGINS_MAX = 4
-/** What a refusal without a look takes: guessing must not cost the node more than the one who guesses. */
+/** Delay before a throttled attempt is rejected, so that guessing costs the client more than the node. */
 const THROTTLED_MS = 1_000
 
 type AccessPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'logger'>
 
 export interface AccessOptions {
   readonly tokenLifetimeMs: number
-  /** Of the operator admin; '' to keep the one there is, or to draw one for a new cluster. */
+  /** Password of the `admin` operator. '' keeps the existing password, or generates one for a new cluster. */
   readonly adminPassword: string
 }
 
@@ -63,7 +63,7 @@ export class OperatorAccess implements Component {
   readonly #guard: LoginGuard
   readonly #tellRefused: TellRefused
   readonly #options: AccessOptions
-  /** Holds the one key by which all nodes sign tokens. */
+  /** Holds the token signing key that all nodes share. */
   readonly #secrets: ClusterTable<string>
   readonly #watchers = new Set<() => void>()
   #logins = 0
@@ -80,7 +80,7 @@ export class OperatorAccess implements Component {
     this.#secrets = tables.table('admin-secrets', (value) => (typeof value === 'string' ? value : undefined))
   }
 
-  /** Resolves when callers can be told. */
+  /** Resolves once requests can be authenticated. */
   async start(): Promise<void> {
     const { random } = this.#ports
     const changed = (): void => {
@@ -141,7 +141,10 @@ export class OperatorAccess implements Component {
     return { kind: 'accepted', token: this.#tokenOf(userName, operator, expiresMs), expiresMs, operator }
   }
 
-  /** Who an Authorization header stands for; undefined when it stands for nobody, or not any more. Throws notReady while the node starts, except for the local token on a route that `worksWhileStarting`. */
+  /**
+   * Returns the caller of an Authorization header, or undefined if the credentials are invalid or expired. Throws notReady during
+   * startup, except for the local token on a route that `worksWhileStarting`.
+   */
   identify(authorization: string, address: string, worksWhileStarting = false): Caller | undefined {
     const [, scheme = '', credentials = ''] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? []
     const isLocal = scheme.toLowerCase() === 'bearer' && this.localToken.matches(credentials)
@@ -164,15 +167,15 @@ export class OperatorAccess implements Component {
     return `Bearer ${this.#tokenOf(FIRST_OPERATOR, { revision: LOCAL_REVISION }, this.#now() + this.#options.tokenLifetimeMs)}`
   }
 
-  /** A new API key. Its secret is known to nobody afterwards. */
+  /** Creates an API key and returns its secret, of which only a hash is stored. */
   async createKey(name: string, key: Omit<ApiKey, 'secretHash' | 'createdMs'>): Promise<string> {
     const secret = this.#ports.random.bytes(KEY_BYTES).toString('hex')
     const isNew = await this.apiKeys.add(name, { ...key, secretHash: this.#hashOf(secret), createdMs: this.#now() })
-    if (!isNew) throw new PlatformError(ERROR_CODES.conflict, `there is an API key '${name}' already`)
+    if (!isNew) throw new PlatformError(ERROR_CODES.conflict, `API key '${name}' already exists`)
     return secret
   }
 
-  /** An operator with this password, not stored yet. Rejects with quotaExceeded when too many passwords are being hashed. */
+  /** Builds an operator record without storing it. Rejects with quotaExceeded when too many passwords are being hashed. */
   async prepare(role: Operator['role'], password: string, createdMs = this.#now()): Promise<Operator> {
     const { random, hashing } = this.#ports
     const { cost, salt, key } = await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES))

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who may use the admin API, as the cluster stores it. These are not the users of MQTT: neither table says anything about the other.
+// Stored records of operators and API keys. They are independent of the users that MQTT and Kafka clients log in as.
 import { z } from 'zod'
 import { KEY_ROLES, ROLES } from '#contract/http/route'
 
 const OPERATOR = z.object({
   role: z.enum(ROLES),
-  /** As base/password writes it. */
+  /** The password hash, in the format of base/password. */
   password: z.string(),
-  /** Drawn anew with each password: tokens of an earlier one end with it. */
+  /** Regenerated on each password change, which invalidates earlier tokens. */
   revision: z.string(),
   createdMs: z.number(),
 })
@@ -18,7 +18,7 @@ const API_KEY = z.object({
   secretHash: z.string(),
   description: z.string(),
   createdMs: z.number(),
-  /** 0 for never. */
+  /** 0 if the key never expires. */
   expiresMs: z.number(),
 })
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logging in, and the tables of who may use the admin API.
+// Admin routes for logging in and for managing operators and API keys.
 
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
@@ -17,9 +17,9 @@ const PASSWORD = z
   .refine((password) => !hasReference(password), REFERENCE_REFUSED)
   .describe('At least 8 characters.')
 const NAME = z.string().regex(/^[\w.@-]{1,128}$/, 'expected 1 to 128 letters, digits, ".", "_", "-" or "@"')
-const ROLE = z.enum(ROLES).describe('viewer: looks; operator: also acts on clients and messages; admin: also changes who may do what.')
+const ROLE = z.enum(ROLES).describe('viewer: read-only; operator: also manages clients and messages; admin: full access.')
 
-const KEY_ROLE = z.enum(KEY_ROLES).describe('ingest: only sends messages to /ingest. The others are those of operators.')
+const KEY_ROLE = z.enum(KEY_ROLES).describe('ingest: only sends messages to /ingest. The other roles are the same as for operators.')
 
 const OPERATOR = z.object({ username: NAME, role: ROLE, createdAt: TIME }).meta({ id: 'Operator' })
 const API_KEY = z
@@ -37,7 +37,7 @@ const shownOf = (username: string, { role, createdMs }: Operator) => ({
 })
 
 function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  const reply = z.object({ token: z.string().describe('Give it as `Authorization: Bearer …`.'), expiresAt: TIME, role: ROLE })
+  const reply = z.object({ token: z.string().describe('Send it as `Authorization: Bearer …`.'), expiresAt: TIME, role: ROLE })
   return [
     route(
       {
@@ -55,7 +55,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         const login = await access.login(username, password, caller.address)
         if (login.kind === 'refused') throw new PlatformError(ERROR_CODES.notAuthenticated, 'unknown user name, or wrong password')
         if (login.kind === 'throttled')
-          throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many attempts to log in: wait some seconds and try again')
+          throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many attempts to log in: wait a few seconds and try again')
         return { token: login.token, expiresAt: formatRfc3339(login.expiresMs), role: login.operator.role }
       },
     ),
@@ -64,7 +64,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         method: 'get',
         path: '/me',
         tag: 'Login',
-        summary: 'Who the caller is',
+        summary: 'Show the current identity and role',
         worksWhileStarting: true,
         role: 'viewer',
         reply: z.object({ name: z.string(), role: KEY_ROLE, address: z.string() }),
@@ -76,7 +76,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         method: 'put',
         path: '/me/password',
         tag: 'Login',
-        summary: 'Change the own password',
+        summary: 'Change your own password',
         role: 'viewer',
         body: z.strictObject({ oldPassword: z.string().max(1024), newPassword: PASSWORD }),
         failures: [ERROR_CODES.quotaExceeded],
@@ -116,7 +116,7 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
       async ({ body: { username, password, role } }) => {
         const operator = await access.prepare(role, password)
         if (!(await operators.add(username, operator)))
-          throw new PlatformError(ERROR_CODES.conflict, `there is an operator '${username}' already`)
+          throw new PlatformError(ERROR_CODES.conflict, `operator '${username}' already exists`)
         return shownOf(username, operator)
       },
     ),
@@ -182,7 +182,7 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
           name: NAME,
           role: KEY_ROLE,
           description: z.string().max(1024).default(''),
-          expiresAt: TIME_GIVEN.optional().describe('Left out for never.'),
+          expiresAt: TIME_GIVEN.optional().describe('Omit for a key that never expires.'),
         }),
         reply: z.object({ name: NAME, secret: z.string().describe('Shown once.') }),
         failures: [ERROR_CODES.conflict],
@@ -213,7 +213,7 @@ function operatorOf({ operators }: OperatorAccess, username: string): Operator {
   return operator
 }
 
-/** Without an admin nobody could make one. */
+/** Protects the last admin, because only an admin can create another. */
 function requireOtherAdmin({ operators }: OperatorAccess, username: string): void {
   const others = [...operators.entries].filter(([name, { role }]) => name !== username && role === 'admin')
   if (others.length === 0) throw new PlatformError(ERROR_CODES.conflict, `'${username}' is the only operator with the role admin`)
@@ -225,9 +225,9 @@ async function changeOwnPassword(
   { oldPassword, newPassword }: { readonly oldPassword: string; readonly newPassword: string },
 ): Promise<void> {
   const before = access.operators.entries.get(name)
-  if (before === undefined) throw new PlatformError(ERROR_CODES.notPermitted, 'an API key has no password: make another key in its place')
+  if (before === undefined) throw new PlatformError(ERROR_CODES.notPermitted, 'an API key has no password: create a new key instead')
   const login = await access.login(name, oldPassword, address)
   if (login.kind === 'refused') throw new PlatformError(ERROR_CODES.notPermitted, 'the old password is wrong')
-  if (login.kind === 'throttled') throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many attempts: wait some seconds and try again')
+  if (login.kind === 'throttled') throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many attempts: wait a few seconds and try again')
   await access.operators.put(name, await access.prepare(before.role, newPassword, before.createdMs))
 }

@@ -69,8 +69,8 @@ it('a process that stands still, files that run out and copies that are missing 
   stalls(3_500)
   clock.pass(11_000)
   assert.deepEqual([...names(alarms)].sort(), ['event_loop', 'open_files', 'replicas'])
-  assert.ok(watch.warnings().some((text) => /^the node stood still for 3\.5 s/.test(text)))
-  assert.ok(watch.warnings().some((text) => text.startsWith('node 3 does not answer or lags behind, so copies are missing of 1 log:')))
+  assert.ok(watch.warnings().some((text) => /^the event loop stalled for 3\.5 s/.test(text)))
+  assert.ok(watch.warnings().some((text) => text.startsWith('node 3 is unreachable or lagging, leaving 1 log under-replicated:')))
   used = 851
   clock.pass(60_000)
   assert.deepEqual([...names(alarms)].sort(), ['open_files', 'replicas'], 'a few less are not enough')
@@ -93,7 +93,7 @@ it('clocks that disagree are told by every node, until they are together again',
     await new Promise(setImmediate)
     return alarms.raised[0]?.message
   }
-  assert.match((await compared()) ?? '', /that of node 2 is 2\.5 s ahead of the one here/)
+  assert.match((await compared()) ?? '', /relative to this node: node 2 is 2\.5 s ahead/)
   other.nowMs -= 1_400
   assert.match((await compared()) ?? '', /1\.1 s ahead/)
   other.nowMs -= 1_400
@@ -147,6 +147,6 @@ it('the webhook is told of each alarm, again when the server fails, and only of 
   await until(3)
   assert.deepEqual([bodies[2]?.['state'], bodies[2]?.['clearedAt']], ['cleared', '1970-01-01T00:16:41.000Z'])
   while (lines.length === 0) await new Promise(setImmediate)
-  assert.deepEqual(lines, ['warn alarm.webhook could not be told of an alarm'], 'a refusal is not repeated')
+  assert.deepEqual(lines, ['warn failed to deliver an alarm to alarm.webhook'], 'a refusal is not repeated')
   await webhook.stop()
 })
