@@ -6,10 +6,17 @@ import { SetUpProblem } from './problem.mjs'
 
 export const CONSOLE_SOURCES = 'src/console/'
 const OUTPUT_DIRECTORY = 'dist/console'
-/** What a browser loads by name. Whatever else there is in src/console is a part of these. */
+/** The sources that a browser loads by name; the rest of src/console is bundled into them. */
 const ENTRIES = ['index.html', 'api-docs.html', 'icon.svg', 'style.css', 'console.tsx', 'api-docs.tsx']
 
-export const listConsoleOutputs = (root) => ENTRIES.map((file) => path.join(root, OUTPUT_DIRECTORY, file.replace(/\.tsx$/, '.js')))
+/** Points `import('mqtt')` at a separate bundle with a fixed name, which the node can serve like any other entry. */
+const LAZY_MQTT = {
+  name: 'lazy mqtt',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^mqtt$/ }, ({ kind }) => (kind === 'dynamic-import' ? { path: './mqtt.js', external: true } : undefined)),
+}
+
+export const listConsoleOutputs = (root) => [...ENTRIES, 'mqtt.js'].map((file) => path.join(root, OUTPUT_DIRECTORY, file.replace(/\.tsx$/, '.js')))
 
 export async function bundleConsole(root) {
   // Loaded here, because the packages may have been installed a moment ago.
@@ -18,14 +25,15 @@ export async function bundleConsole(root) {
   try {
     await build({
       absWorkingDir: root,
-      entryPoints: ENTRIES.map((file) => CONSOLE_SOURCES + file),
+      entryPoints: [...ENTRIES.map((file) => CONSOLE_SOURCES + file), { in: 'mqtt', out: 'mqtt' }],
+      plugins: [LAZY_MQTT],
       outdir: OUTPUT_DIRECTORY,
       bundle: true,
       minify: true,
       format: 'esm',
       target: 'es2022',
       loader: { '.html': 'copy', '.svg': 'copy' },
-      legalComments: 'none',
+      legalComments: 'eof',
       logLevel: 'silent',
     })
   } catch (error) {

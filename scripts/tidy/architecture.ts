@@ -214,7 +214,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@asteasolutions/zod-to-openapi': ['src/server/admin/api-document.ts'],
   '@grpc/grpc-js': ['src/server/grpc/'],
   'mqtt-packet': ['src/protocol/mqtt/codec/', 'src/connector/source/mqtt/'],
-  mqtt: ['roles/command/mqtt-', 'src/connector/sink/mqtt/'],
+  mqtt: ['src/console/', 'roles/command/mqtt-', 'src/connector/sink/mqtt/'],
   pg: ['src/runtime/sql/'],
   mysql2: ['src/runtime/sql/'],
   redis: ['src/runtime/source/', 'src/runtime/backend/', 'src/connector/sink/redis/'],

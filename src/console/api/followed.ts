@@ -43,7 +43,7 @@ export function useFollowed<T>(api: AdminApi, path: string | undefined, isSteady
     const take = (value: T): void => {
       const { values, count } = seen.current
       seen.current = { values: [{ number: count, value }, ...values].slice(0, VALUES_MAX), count: count + 1 }
-      timer ??= setTimeout(() => {
+      timer ??= window.setTimeout(() => {
         timer = undefined
         draw((times) => times + 1)
       }, DRAW_MS)

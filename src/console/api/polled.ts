@@ -39,7 +39,7 @@ export function usePolled<T>(key: string, everyMs: number, load: () => Promise<T
       } catch (failure) {
         if (isCurrent()) setState((before) => ({ key, value: before.key === key ? before.value : undefined, failure: failure as Error }))
       }
-      if (isCurrent()) timer = setTimeout(askIfSeen, everyMs)
+      if (isCurrent()) timer = window.setTimeout(askIfSeen, everyMs)
     }
     const askIfSeen = (): void => {
       if (!document.hidden) void ask()

@@ -70,7 +70,7 @@ export function Search({ path, place, by, placeholder = 'Press / to search', chi
         defaultValue={text}
         onInput={({ currentTarget: { value } }) => {
           clearTimeout(timer.current)
-          timer.current = setTimeout(() => search(chosen, value), TYPING_MS)
+          timer.current = window.setTimeout(() => search(chosen, value), TYPING_MS)
         }}
       />
       {children}

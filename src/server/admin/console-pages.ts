@@ -17,6 +17,7 @@ const FILES: readonly (readonly [path: string, name: string])[] = [
   ['/api/docs', 'api-docs.html'],
   ['/console/console.js', 'console.js'],
   ['/console/api-docs.js', 'api-docs.js'],
+  ['/console/mqtt.js', 'mqtt.js'],
   ['/console/style.css', 'style.css'],
   ['/console/icon.svg', 'icon.svg'],
 ]

@@ -349,7 +349,7 @@ describe('the pages of the admin port', () => {
     })
     const page = await open(context, '/#/mqtt-client', `http://127.0.0.1:${server.httpPort}`)
     await logIn(page)
-    await page.getByRole('button', { name: 'Connect' }).click()
+    await Promise.all([page.waitForRequest('**/console/mqtt.js'), page.getByRole('button', { name: 'Connect' }).click()])
     await page.getByLabel('Topic filter').fill('hall/#')
     await page.getByRole('button', { name: 'Subscribe', exact: true }).click()
     await page.getByRole('button', { name: 'Unsubscribe' }).waitFor()
@@ -357,6 +357,20 @@ describe('the pages of the admin port', () => {
     await page.getByLabel('Payload').fill('<b>on</b>')
     await page.getByRole('button', { name: 'Publish' }).click()
     await page.getByRole('list', { name: 'Received messages' }).getByText('<b>on</b>').waitFor()
+
+    await page.getByLabel('Topic', { exact: true }).fill('hall/#')
+    await page.getByRole('button', { name: 'Publish' }).click()
+    await page.getByRole('alert').getByText('Disconnected by the broker: Topic Name invalid').waitFor()
+    await page.getByRole('button', { name: 'Connect' }).click()
+    await page.getByRole('button', { name: 'Disconnect' }).click()
+    await page.getByText('Not connected').waitFor()
+    assert.equal(await page.getByRole('alert').textContent(), '')
+
+    const api = await ConnectorApi.login(server.httpPort, PASSWORD)
+    await api.ask('POST', '/bans', { kind: 'client-id', value: 'banned' })
+    await page.getByLabel('Client id').fill('banned')
+    await page.getByRole('button', { name: 'Connect' }).click()
+    await page.getByRole('alert').getByText('Connection refused: Banned').waitFor()
   })
 
   it('describes every route of the API, with a call for curl and one for the shell', async (context) => {

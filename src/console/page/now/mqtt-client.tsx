@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // An in-browser MQTT client for testing subscriptions, publishing and permissions.
+import type { IPublishPacket, MqttClient } from 'mqtt'
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { NodeAnswer, Payload } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
-import { MqttConnection } from '../../mqtt/mqtt-connection.ts'
-import type { PublishOptions } from '../../mqtt/packet.ts'
+import { connectMqtt } from '../../api/mqtt-connection.ts'
 import { CheckField, Field, LongField, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatClock } from '../../part/format.ts'
@@ -15,7 +15,8 @@ import { Title } from '../../part/title.tsx'
 import { QOS } from '../message/topic.tsx'
 import { may, type PageProps } from '../page.ts'
 
-interface Received extends PublishOptions {
+interface Received extends Pick<IPublishPacket, 'topic' | 'qos' | 'retain'> {
+  readonly payload: Payload
   readonly number: number
   readonly time: string
 }
@@ -81,63 +82,65 @@ function useMqttClient(api: AdminApi): Client {
   const [problem, setProblem] = useState<Error>()
   const [received, setReceived] = useState<readonly Received[]>([])
   const [filters, setFilters] = useState<readonly string[]>([])
-  const connection = useRef<MqttConnection | undefined>(undefined)
-  useEffect(() => () => connection.current?.close(), [])
-  const keep = (message: PublishOptions): void =>
+  const connection = useRef<MqttClient | undefined>(undefined)
+  const controller = useRef<AbortController | undefined>(undefined)
+  const disconnect = (): void => controller.current?.abort()
+  useEffect(() => disconnect, [])
+  const onMessage = ({ topic, qos, retain }: IPublishPacket, bytes: Uint8Array): void =>
     setReceived((before) => {
       const number = (before[0]?.number ?? 0) + 1
-      return [{ ...message, number, time: new Date().toISOString() }, ...before].slice(0, SHOWN_MAX)
+      return [{ topic, qos, retain, payload: payloadOf(bytes), number, time: new Date().toISOString() }, ...before].slice(0, SHOWN_MAX)
     })
   /** Runs an action and shows its error, if any, above the forms. */
-  const attempt = async (action: () => Promise<void> | undefined): Promise<void> => {
+  const attempt = async (action: () => Promise<unknown> | undefined): Promise<void> => {
     setProblem(undefined)
     try {
       await action()
     } catch (refusal) {
-      setProblem(refusal as Error)
+      // If the broker disconnected, its reason says more than the failure of the pending request.
+      setProblem((shown) => shown ?? (refusal as Error))
     }
+  }
+  const onClosed = (cause: Error | undefined): void => {
+    setState('closed')
+    setFilters([])
+    setProblem(cause)
   }
   const connect = async (fields: FormData): Promise<void> => {
     setState('connecting')
     setProblem(undefined)
-    const [clientId, username, password] = ['clientId', 'username', 'password'].map((name) => String(fields.get(name)))
-    const options = { clientId: clientId ?? '', username: username ?? '', password: password ?? '' }
-    connection.current = new MqttConnection(api.openMqtt(), options, {
-      onConnected: () => setState('open'),
-      onMessage: keep,
-      onClosed: (why) => {
-        setState('closed')
-        setFilters([])
-        if (why !== '') setProblem(new Error(why))
-      },
-    })
+    const field = (name: string): string => String(fields.get(name))
+    const credentials = { clientId: field('clientId'), username: field('username'), password: field('password') }
+    const listener = { onConnected: () => setState('open'), onMessage, onClosed }
+    controller.current = new AbortController()
+    try {
+      connection.current = await connectMqtt(api, credentials, controller.current.signal, listener)
+    } catch (cause) {
+      onClosed(cause as Error)
+    }
   }
   const others = (filter: string) => (before: readonly string[]) => before.filter((known) => known !== filter)
   return {
-    ...{ state, problem, received, filters, connect },
+    ...{ state, problem, received, filters, connect, disconnect },
     subscribe: (fields) =>
       attempt(async () => {
         const filter = textIn(fields, 'filter') ?? ''
-        await connection.current?.subscribe(filter, Number(fields.get('qos')))
+        await connection.current?.subscribeAsync(filter, { qos: qosIn(fields) })
         setFilters((before) => [...others(filter)(before), filter])
       }),
     unsubscribe: (filter) =>
       attempt(async () => {
-        await connection.current?.unsubscribe(filter)
+        await connection.current?.unsubscribeAsync(filter)
         setFilters(others(filter))
       }),
     publish: (fields) =>
       attempt(() =>
-        connection.current?.publish({
-          topic: textIn(fields, 'topic') ?? '',
-          payload: new TextEncoder().encode(String(fields.get('payload'))),
-          qos: Number(fields.get('qos')),
-          retain: fields.has('retain'),
-        }),
+        connection.current?.publishAsync(textIn(fields, 'topic') ?? '', String(fields.get('payload')), { qos: qosIn(fields), retain: fields.has('retain') }),
       ),
-    disconnect: () => connection.current?.close(),
   }
 }
+
+const qosIn = (fields: FormData) => Number(fields.get('qos')) as IPublishPacket['qos']
 
 /** A submit handler that leaves the form filled in, so it can be resubmitted. */
 const sendsTo =
@@ -210,7 +213,7 @@ const ReceivedList = ({ messages }: { readonly messages: readonly Received[] }) 
           {message.retain && ', retained'}
         </span>
         <span class="rest">
-          <PayloadLine of={payloadOf(message.payload)} />
+          <PayloadLine of={message.payload} />
         </span>
       </li>
     ))}
