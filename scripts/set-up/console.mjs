@@ -16,7 +16,8 @@ const LAZY_MQTT = {
     onResolve({ filter: /^mqtt$/ }, ({ kind }) => (kind === 'dynamic-import' ? { path: './mqtt.js', external: true } : undefined)),
 }
 
-export const listConsoleOutputs = (root) => [...ENTRIES, 'mqtt.js'].map((file) => path.join(root, OUTPUT_DIRECTORY, file.replace(/\.tsx$/, '.js')))
+export const listConsoleOutputs = (root) =>
+  [...ENTRIES, 'mqtt.js'].map((file) => path.join(root, OUTPUT_DIRECTORY, file.replace(/\.tsx$/, '.js')))
 
 export async function bundleConsole(root) {
   // Loaded here, because the packages may have been installed a moment ago.

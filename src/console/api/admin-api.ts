@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // HTTP client for the admin API. URLs are relative to the page, so a proxy can serve the console under any path.
 
-import type { LoginAnswer, Role } from './answers.ts'
 import { parseResponse } from './exact-json.ts'
+import type { LoginAnswer, Problem, Role } from './types.ts'
 
 /** A failed request: the node returned a problem document (RFC 9457) or did not respond. */
 export class ApiFailure extends Error {
@@ -19,11 +19,6 @@ export interface Login {
   readonly username: string
   readonly role: Role
   readonly token: string
-}
-
-interface Problem {
-  readonly detail?: string
-  readonly errors?: readonly { readonly field: string; readonly message: string }[]
 }
 
 export async function logIn(username: string, password: string): Promise<Login> {
@@ -162,7 +157,7 @@ async function request(method: string, path: string, { token, body, signal }: Re
 
 async function failureOf(response: Response): Promise<ApiFailure> {
   const answer: unknown = await response.json().catch(() => undefined)
-  const { detail, errors = [] } = (answer ?? {}) as Problem
+  const { detail, errors = [] } = (answer ?? {}) as Partial<Problem>
   const fields = errors.map(({ field, message }) => `${field.replace(/^(body|query|path)\./, '')}: ${message}`).join('; ')
   return new ApiFailure(response.status, sentence(fields || detail || `the node responded with status ${response.status}`))
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // JSON whose numbers keep their digits: 64-bit ids and "21.0" are shown as the device sent them.
-import type { Payload } from './answers.ts'
+import type { Payload } from './types.ts'
 
 /** In valid JSON: a string, a bare word or number, an empty container, or punctuation. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[^\s"[\]{},:]+|\[\s*\]|\{\s*\}|\S/g

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hook that polls one page of a paginated list, so browser memory does not depend on the list's length.
 import { type AdminApi, queryOf } from './admin-api.ts'
-import type { PageAnswer } from './answers.ts'
 import { type Polled, usePolled } from './polled.ts'
+import type { PageAnswer } from './types.ts'
 
 const PAGE_SIZE = 50
 /** A filtered response can be short even though more entries follow. This limits the requests made to fill one page. */

@@ -2,31 +2,7 @@
 // Hook that runs a message search, requesting continuations for as long as the node returns partial results.
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from './admin-api.ts'
-import type { Message } from './answers.ts'
-
-interface Coverage {
-  readonly next?: string
-  readonly partial: boolean
-  readonly scanned: number
-  readonly skipped: number
-}
-
-export interface FoundPage {
-  readonly data: readonly Message[]
-  readonly meta: Coverage
-}
-
-export interface SeriesRow {
-  readonly time: string
-  readonly topic?: string
-  readonly value: number
-  readonly count: number
-}
-
-export interface SeriesPart {
-  readonly data: readonly SeriesRow[]
-  readonly meta: Coverage & { readonly from: string; readonly to: string; readonly everyMs: number; readonly fn: string }
-}
+import type { MessagePage, SeriesPart, SeriesRow } from './types.ts'
 
 export interface Searched<T> {
   readonly answers: readonly T[]
@@ -41,7 +17,7 @@ export interface Searched<T> {
 }
 
 /** Runs a single query. To run a different one, remount the component with a new key. */
-export function useSearched<T extends { readonly data: readonly unknown[]; readonly meta: Coverage }>(
+export function useSearched<T extends MessagePage | SeriesPart>(
   api: AdminApi,
   path: string,
   query: Readonly<Record<string, string | number | boolean | undefined>>,
@@ -78,8 +54,8 @@ export function useSearched<T extends { readonly data: readonly unknown[]; reado
 
   return {
     answers,
-    scanned: answers.reduce((sum, { meta }) => sum + meta.scanned, 0),
-    skipped: answers.reduce((sum, { meta }) => sum + meta.skipped, 0),
+    scanned: answers.reduce((sum, { meta }) => sum + (meta.scanned ?? 0), 0),
+    skipped: answers.reduce((sum, { meta }) => sum + (meta.skipped ?? 0), 0),
     isBusy,
     hasMore: answers.length === 0 || answers.at(-1)?.meta.next !== undefined,
     failure,

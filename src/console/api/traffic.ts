@@ -2,8 +2,8 @@
 // Cluster-wide traffic rates, computed from the differences between successive counter samples.
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
-import type { StatsAnswer } from './answers.ts'
 import { usePolled } from './polled.ts'
+import type { StatsAnswer } from './types.ts'
 
 export const TRAFFIC_EVERY_MS = 2000
 /** Five minutes. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The props that every page receives.
 import type { AdminApi } from '../api/admin-api.ts'
-import { ROLES, type Role } from '../api/answers.ts'
+import type { Role } from '../api/types.ts'
 import type { Place } from './route.ts'
 
 export interface PageProps {
@@ -11,6 +11,9 @@ export interface PageProps {
   readonly role: Role
   readonly place: Place
 }
+
+/** In increasing order of privilege. */
+const ROLES: readonly Role[] = ['viewer', 'operator', 'admin']
 
 /** Only decides which controls to show; the API enforces permissions. */
 export const may = (role: Role, needed: Role): boolean => ROLES.indexOf(role) >= ROLES.indexOf(needed)

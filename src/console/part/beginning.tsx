@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Notice that a list is truncated.
-import type { ListAnswer } from '../api/answers.ts'
+import type { ListAnswer } from '../api/types.ts'
 import { formatCount } from './format.ts'
 
 /** The limit requested for lists that the API does not paginate. */

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A paginated table with its loading, empty and error states.
-import type { PageAnswer } from '../api/answers.ts'
+
 import type { Polled } from '../api/polled.ts'
+import type { PageAnswer } from '../api/types.ts'
 import { linkTo } from '../page/route.ts'
 import { Failure } from './failure.tsx'
 import { MissingNodes } from './missing-nodes.tsx'

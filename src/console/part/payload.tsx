@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders message payloads as text, JSON, hex or base64.
 
-import type { Payload } from '../api/answers.ts'
 import { indented } from '../api/exact-json.ts'
+import type { Payload } from '../api/types.ts'
 import { formatBytes } from './format.ts'
 
 export const PAYLOAD_FORMS = [

@@ -58,7 +58,9 @@ export function createApi(routes: readonly ApiRoute[], options: ApiOptions): Hon
   }
   for (const [path, allowed] of methods) {
     app.all(path, ({ req }) =>
-      problemResponse(problemOf(ERROR_CODES.methodNotAllowed, `${req.path} only allows ${allowed.join(', ')}`), { allow: allowed.join(', ') }),
+      problemResponse(problemOf(ERROR_CODES.methodNotAllowed, `${req.path} only allows ${allowed.join(', ')}`), {
+        allow: allowed.join(', '),
+      }),
     )
   }
   app.all('/api/*', ({ req }) => problemResponse(problemOf(ERROR_CODES.notFound, `there is no ${req.method} ${req.path}; see /api/docs`)))

@@ -13,9 +13,7 @@ import type { ConfigVersion, RuntimeConfig } from '../config/runtime-config.ts'
 
 const ORIGIN = z
   .enum(['default', 'file', 'runtime', 'environment', 'argument', 'cluster'])
-  .describe(
-    'Listed in increasing order of precedence. "runtime" was set by `PATCH /config`; "cluster" is derived from stored data.',
-  )
+  .describe('Listed in increasing order of precedence. "runtime" was set by `PATCH /config`; "cluster" is derived from stored data.')
 
 const SETTING = z
   .object({
@@ -47,8 +45,7 @@ const VERSION = CHANGED.extend({
 })
 
 const VALUES = z.record(z.string(), JSON_VALUE.nullable())
-const VALUES_TEXT =
-  'By key: a value as in the configuration file, or null to remove the override. The change is atomic.'
+const VALUES_TEXT = 'By key: a value as in the configuration file, or null to remove the override. The change is atomic.'
 
 /** `settings` returns this node's effective settings. */
 export function configRoutes(settings: () => readonly EffectiveSetting[], config: RuntimeConfig): readonly ApiRoute[] {
@@ -143,7 +140,8 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
     else {
       const { path } = found
       const winner = settings.find((setting) => isWithin(setting.path, path) && ['environment', 'argument'].includes(setting.origin))
-      if (winner !== undefined && value !== null) refuse(`${winner.source} sets it on this node and takes precedence: remove it there first`)
+      if (winner !== undefined && value !== null)
+        refuse(`${winner.source} sets it on this node and takes precedence: remove it there first`)
       else {
         const text = value === null ? null : typeof value === 'string' ? value : JSON.stringify(value)
         const mistakes = text === null ? [] : problemsOf({ version: 0, values: { [path]: text } })

@@ -105,12 +105,9 @@ export function nodeRoutes(nodes: EveryNode, about: NodeAbout): readonly ApiRout
       ...stateOf(about),
       raftGroups: about.raftGroups().map(shownGroup),
     })),
-    route(
-      { ...common, method: 'get', path: '/log-level', summary: 'Show the log level', role: 'viewer', reply: LEVEL },
-      async () => ({
-        level: about.logLevel(),
-      }),
-    ),
+    route({ ...common, method: 'get', path: '/log-level', summary: 'Show the log level', role: 'viewer', reply: LEVEL }, async () => ({
+      level: about.logLevel(),
+    })),
     route(
       {
         ...common,

@@ -60,7 +60,9 @@ export class RuntimeConfig implements Component {
   warnings(): readonly string[] {
     const problems = this.#problems.map((problem) => `the runtime configuration could not be applied on this node: ${problem}`)
     const waiting = [...this.afterRestart.keys()]
-    return waiting.length === 0 ? problems : [...problems, `${waiting.join(', ')}: changed at run time, takes effect after a restart of this node`]
+    return waiting.length === 0
+      ? problems
+      : [...problems, `${waiting.join(', ')}: changed at run time, takes effect after a restart of this node`]
   }
 
   /** Changes that need a restart of this node, by path. Undefined means that the override was removed. */

@@ -39,7 +39,10 @@ export class AlarmWebhook implements Component {
 
   constructor(ports: WebhookPorts, config: Config, alarms: Alarms) {
     this.#ports = { ...ports, logger: ports.logger.scope('alarm') }
-    this.#failures = ports.metrics.counter('robustmq_alarm_webhook_failures_total', 'Alarm notifications that could not be delivered to alarm.webhook.')
+    this.#failures = ports.metrics.counter(
+      'robustmq_alarm_webhook_failures_total',
+      'Alarm notifications that could not be delivered to alarm.webhook.',
+    )
     this.#sleeper = new Sleeper(ports.clock)
     this.#node = config
     this.#url = config.alarm.webhook

@@ -71,10 +71,7 @@ export function lookAtClocks(alarms: Alarms, nodes: EveryNode, clock: Clock): Lo
     const named = apart.map(
       ({ node, aheadMs }) => `node ${node} is ${(Math.abs(aheadMs) / 1000).toFixed(1)} s ${aheadMs > 0 ? 'ahead' : 'behind'}`,
     )
-    alarms.tell(
-      'clock',
-      isApart ? `clock skew relative to this node: ${named.join(', ')}; synchronize all nodes with NTP` : undefined,
-    )
+    alarms.tell('clock', isApart ? `clock skew relative to this node: ${named.join(', ')}; synchronize all nodes with NTP` : undefined)
   }
   return () => {
     if (looks++ % COMPARE_EVERY !== 0) return

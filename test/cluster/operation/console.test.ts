@@ -96,7 +96,7 @@ describe('the pages of the admin port', () => {
     assert.equal(await page.locator('main img, main b').count(), 0)
 
     await page.goBack()
-    await page.getByText('No connected client fits').waitFor()
+    await page.getByText('No connected client matches').waitFor()
   })
 
   it('has no button to disconnect for those who may only look', async (context) => {
@@ -360,7 +360,7 @@ describe('the pages of the admin port', () => {
 
     await page.getByLabel('Topic', { exact: true }).fill('hall/#')
     await page.getByRole('button', { name: 'Publish' }).click()
-    await page.getByRole('alert').getByText('Disconnected by the broker: Topic Name invalid').waitFor()
+    await page.getByRole('alert').getByText('Disconnected by the broker: Malformed Packet').waitFor()
     await page.getByRole('button', { name: 'Connect' }).click()
     await page.getByRole('button', { name: 'Disconnect' }).click()
     await page.getByText('Not connected').waitFor()

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, creates and lifts client bans.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { Ban, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { Ban, ListAnswer } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { Beginning, SHOWN_MAX } from '../../part/beginning.tsx'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists ACL rules in evaluation order, and lets admins edit them.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { ListAnswer, Rule } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, Rule } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { Beginning, SHOWN_MAX } from '../../part/beginning.tsx'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'

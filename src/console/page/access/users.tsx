@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits the users that clients authenticate as.
 import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
-import type { ListAnswer, User } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, User } from '../../api/types.ts'
 import { type Acting, useActing } from '../../part/act.ts'
 import { Beginning, SHOWN_MAX } from '../../part/beginning.tsx'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
@@ -74,7 +74,13 @@ const UserActions = ({ api, acting, username }: UserActionsProps) => (
       }
     >
       <PasswordOwner name={username} />
-      <Field name="password" label={`New password of ${username}`} type="password" isRequired note="Clients of this user will be disconnected" />
+      <Field
+        name="password"
+        label={`New password of ${username}`}
+        type="password"
+        isRequired
+        note="Clients of this user will be disconnected"
+      />
     </DialogForm>
     <ConfirmedButton
       text="Delete"

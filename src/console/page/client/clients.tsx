@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The searchable list of connected clients, with one table for each protocol.
-import type { Client, Connection, ConnectionTotals } from '../../api/answers.ts'
+
 import { type ListFilter, useListed } from '../../api/listed.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { Client, Connection, ConnectionTotals } from '../../api/types.ts'
 import { formatCount, formatRate, formatSince } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
 import { Choice, Search, searched } from '../../part/search.tsx'
@@ -90,7 +91,7 @@ export function ClientsPage({ api, place: { query } }: PageProps) {
           page={page}
           keyOf={({ clientId }) => clientId}
           columns={COLUMNS}
-          empty={mqttCount === 0 ? 'No client is connected.' : 'No connected client fits. Those that are away are among the sessions.'}
+          empty={mqttCount === 0 ? 'No client is connected.' : 'No connected client matches. Offline clients are listed under Sessions.'}
           path={PATH}
           place={withProtocol(query, 'mqtt')}
         />

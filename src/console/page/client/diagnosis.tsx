@@ -3,7 +3,7 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
-import type { Client, PageAnswer } from '../../api/answers.ts'
+import type { Client, PageAnswer } from '../../api/types.ts'
 import { textIn } from '../../part/dialog-form.tsx'
 import { Title } from '../../part/title.tsx'
 import { may, type PageProps } from '../page.ts'
@@ -21,8 +21,7 @@ export function DiagnosisPage({ api, place: { query }, role }: PageProps) {
         <>
           <Findings key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
           <p class="muted">
-            See also: <a href={linkTo(['clients', clientId])}>the client</a>,{' '}
-            <a href={linkTo(['topics', topic])}>messages on the topic</a>,{' '}
+            See also: <a href={linkTo(['clients', clientId])}>the client</a>, <a href={linkTo(['topics', topic])}>messages on the topic</a>,{' '}
             <a href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>other subscribers</a>
             {may(role, 'operator') && (
               <>

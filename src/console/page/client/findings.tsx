@@ -2,7 +2,7 @@
 // Runs a delivery diagnosis and lists the broker's findings, causes first.
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
-import type { Diagnosis, Finding } from '../../api/answers.ts'
+import type { Diagnosis, Finding } from '../../api/types.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatSince, formatTime } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists MQTT sessions, by default only the offline ones.
-import type { Session } from '../../api/answers.ts'
+
 import { useListed } from '../../api/listed.ts'
+import type { Session } from '../../api/types.ts'
 import { formatSince, formatTime } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
 import { Choice, Search, searched } from '../../part/search.tsx'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists shared subscriptions with their members and backlog.
-import type { SharedGroup } from '../../api/answers.ts'
+
 import { useListed } from '../../api/listed.ts'
+import type { SharedGroup } from '../../api/types.ts'
 import { formatCount, formatWaiting } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
 import type { Column } from '../../part/table.tsx'

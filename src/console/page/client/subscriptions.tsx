@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists subscriptions, searchable by client, filter or matching topic.
-import type { Subscription } from '../../api/answers.ts'
+
 import { useListed } from '../../api/listed.ts'
+import type { Subscription } from '../../api/types.ts'
 import { List } from '../../part/list.tsx'
 import { Search, searched } from '../../part/search.tsx'
 import type { Column } from '../../part/table.tsx'

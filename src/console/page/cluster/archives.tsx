@@ -1,26 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists archives with their size, upload backlog and latest snapshot.
+
 import type { AdminApi } from '../../api/admin-api.ts'
-import type { ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { Archive, ListAnswer } from '../../api/types.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount, formatSince } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
 import { type Column, Table } from '../../part/table.tsx'
-
-interface Archive {
-  readonly name: string
-  readonly type?: string
-  readonly place?: string
-  readonly state: string
-  readonly error?: string
-  readonly packs: number
-  readonly bytes: number
-  readonly oldestAt?: string
-  readonly waitingBytes: number
-  readonly waitingSince?: string
-  readonly snapshotAt?: string
-}
 
 const ago = (time: string | undefined): string => (time === undefined ? 'none' : `${formatSince(time)} ago`)
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Configuration page: effective values with their sources, runtime overrides and their history.
-import type { ListAnswer, MemberAnswer, Setting } from '../../api/answers.ts'
+
 import { usePolled } from '../../api/polled.ts'
+import type { ConfigVersion, ListAnswer, MemberAnswer, Setting } from '../../api/types.ts'
 import { type Acting, useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field } from '../../part/dialog-form.tsx'
@@ -113,22 +114,14 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
 const writtenValue = (text: string): string | number | boolean =>
   text === 'true' || text === 'false' ? text === 'true' : /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
 
-interface PastChange {
-  readonly version: number
-  readonly changedAt: string
-  readonly changedBy: string
-  readonly address: string
-  readonly changes: readonly { readonly path: string; readonly before: string | null; readonly after: string | null }[]
-}
-
 function History({ api }: PageProps) {
   const history = usePolled(
     'config history',
     10_000,
-    async () => (await api.find<ListAnswer<PastChange>>('/config/history')) ?? { data: [] },
+    async () => (await api.find<ListAnswer<ConfigVersion>>('/config/history')) ?? { data: [] },
   )
   const acting = useActing(() => history.askNow())
-  const columns: readonly Column<PastChange>[] = [
+  const columns: readonly Column<ConfigVersion>[] = [
     { title: 'Version', show: ({ version }) => version },
     { title: 'Time', show: ({ changedAt }) => formatTime(changedAt) },
     { title: 'Changed by', isWide: true, show: ({ changedBy, address }) => `${changedBy}, ${address}` },
@@ -151,9 +144,7 @@ function History({ api }: PageProps) {
           text="Roll back"
           question={`Roll back to version ${version}?`}
           explanation="All later runtime changes will be undone on every node."
-          onConfirmed={() =>
-            void acting.act(() => api.send('POST', '/config/rollback', { version }), `Rolled back to version ${version}.`)
-          }
+          onConfirmed={() => void acting.act(() => api.send('POST', '/config/rollback', { version }), `Rolled back to version ${version}.`)}
         />
       ),
     },

@@ -1,24 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists each node's message logs with their size and corrupt ranges.
+
 import type { AdminApi } from '../../api/admin-api.ts'
-import type { ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, Log } from '../../api/types.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
 import { type Column, Table } from '../../part/table.tsx'
-
-interface Log {
-  readonly node: number
-  readonly log: number
-  readonly storage: string
-  readonly topic?: string
-  readonly firstOffset: number
-  readonly endOffset: number
-  readonly bytes: number
-  readonly topics: number
-  readonly damaged: readonly { readonly from: number; readonly to: number }[]
-}
 
 const SHOWN_MAX = 300
 const COLUMNS: readonly Column<Log>[] = [

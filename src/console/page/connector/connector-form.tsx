@@ -3,8 +3,8 @@
 
 import { useRef, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import type { Connector, ConnectorType } from '../../api/answers.ts'
 import { indented } from '../../api/exact-json.ts'
+import type { Connector, ConnectorType, Preview } from '../../api/types.ts'
 import type { Acting } from '../../part/act.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { readSettings, type Settings, SettingsFields } from './settings-fields.tsx'
@@ -112,12 +112,6 @@ function freeName(type: string, names: readonly string[]): string {
   let name = type
   for (let number = 2; names.includes(name); number++) name = `${type}-${number}`
   return name
-}
-
-interface Preview {
-  readonly isCarried: boolean
-  /** JSON text. */
-  readonly result?: string
 }
 
 /** Previews the output for a sample message without contacting the sink. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists connectors with their state, lag and last error, and lets operators manage them.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import type { Connector, ConnectorType, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { Connector, ConnectorType, ListAnswer } from '../../api/types.ts'
 import { type Acting, useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { Failure } from '../../part/failure.tsx'

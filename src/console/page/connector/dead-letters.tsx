@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a connector's dead letters and lets operators replay them.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { DeadLetter, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { DeadLetter, ListAnswer } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatTime } from '../../part/format.ts'

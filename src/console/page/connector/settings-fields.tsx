@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Form fields generated from the JSON Schema of a connector type's settings.
+
 import type { ComponentChildren } from 'preact'
-import type { ConnectorType, SettingSchema } from '../../api/answers.ts'
+import type { ConnectorType } from '../../api/types.ts'
+import type { Schema } from '../../docs/open-api.ts'
 import { Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 
 export type Settings = Readonly<Record<string, unknown>>
@@ -18,7 +20,7 @@ interface SettingsFieldsProps {
 
 export function SettingsFields({ type, values, children }: SettingsFieldsProps) {
   const { properties = {}, required = [] } = type.settings
-  const field = ([name, schema]: readonly [string, SettingSchema]) => (
+  const field = ([name, schema]: readonly [string, Schema]) => (
     <SettingField key={name} name={name} schema={schema} value={values[name]} isRequired={required.includes(name)} />
   )
   const all = Object.entries(properties)
@@ -39,7 +41,7 @@ export function SettingsFields({ type, values, children }: SettingsFieldsProps) 
 
 interface SettingFieldProps {
   readonly name: string
-  readonly schema: SettingSchema
+  readonly schema: Schema
   readonly value: unknown
   readonly isRequired: boolean
 }
@@ -77,7 +79,7 @@ export function readSettings(fields: FormData, type: ConnectorType | undefined):
   return Object.fromEntries(written)
 }
 
-function readValue(text: string, { type }: SettingSchema): unknown {
+function readValue(text: string, { type }: Schema): unknown {
   if (type === 'string') return text
   try {
     return JSON.parse(text)
@@ -86,6 +88,6 @@ function readValue(text: string, { type }: SettingSchema): unknown {
   }
 }
 
-const usual = ({ default: value }: SettingSchema): string => (value === undefined ? 'default' : `${textOf(value)} (default)`)
+const usual = ({ default: value }: Schema): string => (value === undefined ? 'default' : `${textOf(value)} (default)`)
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))

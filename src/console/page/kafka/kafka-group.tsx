@@ -2,9 +2,8 @@
 // Detail page of a consumer group: committed offsets, lag and members.
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
-import type { PageAnswer } from '../../api/answers.ts'
-import type { KafkaGroup, KafkaGroupOffset, KafkaMember } from '../../api/kafka-answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { KafkaGroup, KafkaGroupOffset, KafkaMember, PageAnswer } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
@@ -63,11 +62,7 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
         {group?.memberCount === 0 && may(role, 'operator') && (
           <>
             <DialogForm text="Reset offsets" send="Reset" onSend={reset}>
-              <SelectField
-                name="topic"
-                label="Topic"
-                options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]}
-              />
+              <SelectField name="topic" label="Topic" options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]} />
               <TargetFields />
             </DialogForm>
             <ConfirmedButton

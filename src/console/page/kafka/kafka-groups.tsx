@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists Kafka consumer groups with their state and lag.
-import type { KafkaGroupSummary } from '../../api/kafka-answers.ts'
+
 import { useListed } from '../../api/listed.ts'
+import type { KafkaGroupSummary } from '../../api/types.ts'
 import { formatCount } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
 import type { Column } from '../../part/table.tsx'

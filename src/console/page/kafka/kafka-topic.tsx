@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a Kafka topic: partitions, messages, consumer groups and settings.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import type { PageAnswer } from '../../api/answers.ts'
-import type { KafkaPartition, KafkaTopic, KafkaTopicSetting } from '../../api/kafka-answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { KafkaPartition, KafkaTopic, KafkaTopicSetting, PageAnswer } from '../../api/types.ts'
 import { type Acting, useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, LongField } from '../../part/dialog-form.tsx'

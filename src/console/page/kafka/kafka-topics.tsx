@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // All Kafka topics, and the views that show MQTT messages to Kafka clients.
-import type { KafkaTopic } from '../../api/kafka-answers.ts'
+
 import { useListed } from '../../api/listed.ts'
+import type { KafkaTopic } from '../../api/types.ts'
 import { DialogForm, Field, LongField, textIn } from '../../part/dialog-form.tsx'
 import { formatBytes, formatCount } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists pending delayed messages and lets operators cancel them.
-import type { DelayedMessage } from '../../api/answers.ts'
+
 import { useListed } from '../../api/listed.ts'
+import type { DelayedMessage } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { formatBytes, formatCount, formatTime, formatUntil } from '../../part/format.ts'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists retained messages and lets operators remove them.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { RetainedMessage } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
+import type { RetainedMessage } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { formatBytes, formatCount, formatSince } from '../../part/format.ts'

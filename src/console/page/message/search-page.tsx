@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Search page: finds stored messages by topic, time range and condition, and charts their count or a payload value.
+
 import type { TargetedSubmitEvent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
-import { type FoundPage, linesOf, type Searched, type SeriesPart, useSearched } from '../../api/searched.ts'
+import { linesOf, type Searched, useSearched } from '../../api/searched.ts'
+import type { MessagePage, SeriesPart } from '../../api/types.ts'
 import { Field, SelectField } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatCount, formatDuration } from '../../part/format.ts'
@@ -103,7 +105,7 @@ function Chart({ api, question: { messages, chart } }: ResultProps) {
 }
 
 function Found({ api, question: { messages: asked } }: ResultProps) {
-  const searched = useSearched<FoundPage>(api, '/messages', { ...asked, order: 'newest', limit: PAGE_SIZE }, PAGE_SIZE)
+  const searched = useSearched<MessagePage>(api, '/messages', { ...asked, order: 'newest', limit: PAGE_SIZE }, PAGE_SIZE)
   const messages = searched.answers.flatMap(({ data }) => data)
   return (
     <section class="fields" aria-label="Results">

@@ -2,7 +2,7 @@
 // Line chart of time series. Hovering over an interval shows its values.
 import type { TargetedPointerEvent } from 'preact'
 import { useState } from 'preact/hooks'
-import type { SeriesPart, SeriesRow } from '../../api/searched.ts'
+import type { SeriesPart, SeriesRow } from '../../api/types.ts'
 import { formatTime } from '../../part/format.ts'
 
 interface SeriesChartProps {

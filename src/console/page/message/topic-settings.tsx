@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits runtime topic settings: retention, storage type and archive.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { ListAnswer, TopicSettings } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, TopicSettings } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, textIn } from '../../part/dialog-form.tsx'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a topic: storage use, a message browser and a publish form.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { ListAnswer, MeasuredTopic } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, MeasuredTopic } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { CheckField, DialogForm, Field, LongField, SelectField, textIn } from '../../part/dialog-form.tsx'

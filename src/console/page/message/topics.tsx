@@ -2,8 +2,8 @@
 // The Topics page, with tabs for stored topics, busiest topics and topic settings.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
-import type { ListAnswer, Topic, TopicFlow } from '../../api/answers.ts'
 import { useListed } from '../../api/listed.ts'
+import type { ListAnswer, Topic, TopicFlow } from '../../api/types.ts'
 import { DialogForm, Field } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount, formatRate } from '../../part/format.ts'
@@ -72,7 +72,9 @@ function Stored({ api, place: { query } }: PageProps) {
         page={page}
         keyOf={({ topic, log }) => `${log} ${topic}`}
         columns={COLUMNS}
-        empty={query.has('text') ? 'No matching topics.' : 'There are no stored messages. QoS 0 messages are delivered without being stored.'}
+        empty={
+          query.has('text') ? 'No matching topics.' : 'There are no stored messages. QoS 0 messages are delivered without being stored.'
+        }
         path={PATH}
         place={query}
       />

@@ -2,8 +2,8 @@
 // Live stream of client and session events.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
-import type { BrokerEvent } from '../../api/answers.ts'
 import { useFollowed } from '../../api/followed.ts'
+import type { BrokerEvent } from '../../api/types.ts'
 import { formatClock, formatCount } from '../../part/format.ts'
 import { Choice, Search, searched } from '../../part/search.tsx'
 import { Title } from '../../part/title.tsx'

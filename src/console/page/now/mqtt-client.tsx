@@ -4,9 +4,9 @@ import type { IPublishPacket, MqttClient } from 'mqtt'
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
-import type { NodeAnswer, Payload } from '../../api/answers.ts'
-import { usePolled } from '../../api/polled.ts'
 import { connectMqtt } from '../../api/mqtt-connection.ts'
+import { usePolled } from '../../api/polled.ts'
+import type { NodeAnswer, Payload } from '../../api/types.ts'
 import { CheckField, Field, LongField, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatClock } from '../../part/format.ts'
@@ -32,8 +32,8 @@ export function MqttClientPage({ api, role }: PageProps) {
       <>
         <Title text="MQTT client" />
         <p class="empty">
-          This node has no WebSocket listener, which a browser needs. Set <code>mqtt.ws_port = 8083</code> in the configuration and
-          restart the node.
+          This node has no WebSocket listener, which a browser needs. Set <code>mqtt.ws_port = 8083</code> in the configuration and restart
+          the node.
         </p>
       </>
     )
@@ -135,7 +135,10 @@ function useMqttClient(api: AdminApi): Client {
       }),
     publish: (fields) =>
       attempt(() =>
-        connection.current?.publishAsync(textIn(fields, 'topic') ?? '', String(fields.get('payload')), { qos: qosIn(fields), retain: fields.has('retain') }),
+        connection.current?.publishAsync(textIn(fields, 'topic') ?? '', String(fields.get('payload')), {
+          qos: qosIn(fields),
+          retain: fields.has('retain'),
+        }),
       ),
   }
 }

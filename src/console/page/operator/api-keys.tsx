@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, creates and deletes API keys.
+
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
-import type { ApiKey, ListAnswer } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ApiKey, CreatedApiKey, ListAnswer } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, textIn } from '../../part/dialog-form.tsx'
@@ -27,7 +28,7 @@ export function ApiKeys({ api }: PageProps) {
       description: textIn(fields, 'description') ?? '',
       ...(expires !== undefined && { expiresAt: new Date(expires).toISOString() }),
     }
-    const made = api.send<{ readonly secret: string }>('POST', '/api-keys', key)
+    const made = api.send<CreatedApiKey>('POST', '/api-keys', key)
     await acting.send(made, `The key ${key.name} was created. Copy the secret now: it is shown only once.`)
     setSecret(`${key.name}:${(await made).secret}`)
   }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits operator accounts.
 import { segmentOf } from '../../api/admin-api.ts'
-import type { ListAnswer, Operator } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, Operator } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, PasswordOwner, textIn } from '../../part/dialog-form.tsx'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Form field that selects the role of an operator or API key.
-import type { Role } from '../../api/answers.ts'
+import type { Role } from '../../api/types.ts'
 import { SelectField } from '../../part/dialog-form.tsx'
 
 const ROLES: readonly (readonly [Role, string])[] = [

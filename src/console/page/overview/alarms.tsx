@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One list of all alarms, readiness failures and warnings in the cluster, most severe first.
-import type { Alarm, MemberAnswer } from '../../api/answers.ts'
+import type { Alarm, MemberAnswer } from '../../api/types.ts'
 import { formatSince, formatTime } from '../../part/format.ts'
 
 interface ConcernsProps {

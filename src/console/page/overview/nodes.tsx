@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A status card for each node of the cluster.
-import type { MemberAnswer } from '../../api/answers.ts'
+import type { MemberAnswer } from '../../api/types.ts'
 import { formatCount, formatSince } from '../../part/format.ts'
 
 export const NodeCards = ({ nodes }: { readonly nodes: readonly MemberAnswer[] }) => (

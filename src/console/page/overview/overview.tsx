@@ -2,9 +2,9 @@
 // The Overview page: cluster health, traffic rates, latency and totals.
 import type { ComponentChildren } from 'preact'
 import type { AdminApi } from '../../api/admin-api.ts'
-import type { Alarm, Latency, ListAnswer, MemberAnswer, NodeAnswer, StatsAnswer } from '../../api/answers.ts'
 import { type Polled, usePolled } from '../../api/polled.ts'
 import { TRAFFIC_EVERY_MS, type Traffic } from '../../api/traffic.ts'
+import type { Alarm, Latency, ListAnswer, MemberAnswer, NodeAnswer, StatsAnswer } from '../../api/types.ts'
 import { Facts } from '../../part/facts.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount, formatRate, formatSince, formatTime } from '../../part/format.ts'

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Form that validates a sample payload against a schema without publishing it.
+
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
+import type { Verdict } from '../../api/types.ts'
 import { LongField } from '../../part/dialog-form.tsx'
 
 interface PayloadCheckProps {
@@ -10,11 +12,6 @@ interface PayloadCheckProps {
   /** The schema's API path. */
   readonly path: string
   readonly type: string
-}
-
-interface Verdict {
-  readonly fits: boolean
-  readonly problem?: string
 }
 
 export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
@@ -42,7 +39,9 @@ export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
       />
       <div role="status">
         {verdict !== undefined && (
-          <p class={`notice ${verdict.fits ? 'good' : 'bad'}`}>{verdict.fits ? 'The payload is valid.' : `Invalid payload: ${verdict.problem}`}</p>
+          <p class={`notice ${verdict.fits ? 'good' : 'bad'}`}>
+            {verdict.fits ? 'The payload is valid.' : `Invalid payload: ${verdict.problem}`}
+          </p>
         )}
       </div>
       <div class="choices">

@@ -2,7 +2,7 @@
 // Form that creates a schema or adds a version, showing syntax and compatibility errors inline.
 import { useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import type { SchemaVersion } from '../../api/answers.ts'
+import type { SchemaVersion } from '../../api/types.ts'
 import type { Acting } from '../../part/act.ts'
 import { DialogForm, Field, LongField, textIn } from '../../part/dialog-form.tsx'
 import { linkTo } from '../route.ts'
@@ -13,7 +13,7 @@ interface SchemaFormProps {
   readonly acting: Acting
   readonly text: string
   /** The latest version, when adding to an existing schema. */
-  readonly before?: SchemaVersion & { readonly name: string }
+  readonly before?: SchemaVersion
 }
 
 export function SchemaForm({ api, acting, text, before }: SchemaFormProps) {
@@ -23,10 +23,7 @@ export function SchemaForm({ api, acting, text, before }: SchemaFormProps) {
     const added = api.send<SchemaVersion>('POST', `/schemas/${segmentOf(name)}`, { type, schema: String(fields.get('schema')) })
     const { version } = await added
     const isNew = version !== before?.version
-    await acting.send(
-      added,
-      isNew ? `Version ${version} of ${name} is active.` : `Version ${version} is identical, so nothing changed.`,
-    )
+    await acting.send(added, isNew ? `Version ${version} of ${name} is active.` : `Version ${version} is identical, so nothing changed.`)
     if (before === undefined) location.hash = linkTo(['schemas', name])
   }
   return (

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits a schema's topic bindings. A binding is part of a topic settings entry, which can hold other settings too.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import type { ListAnswer, Role, SchemaTopics, TopicSettings } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { ListAnswer, Role, SchemaTopics, TopicSettings } from '../../api/types.ts'
 import type { Acting } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
@@ -23,7 +23,7 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
   // The key includes the bindings, so a change triggers a reload.
   const settings = usePolled(`schema-topics ${JSON.stringify(topics)}`, 10_000, () => api.get<ListAnswer<TopicSettings>>('/topic-settings'))
   const all = settings.value?.data ?? []
-  const change = ({ name, order }: Pick<TopicSettings, 'name' | 'order'>, values: TopicSettings['settings']): Promise<unknown> =>
+  const change = ({ name, order }: Pick<TopicSettings, 'name' | 'order'>, values: object): Promise<unknown> =>
     api.send('PUT', `/topic-settings/${segmentOf(name)}`, { order, settings: values })
   const bind = (fields: FormData): Promise<unknown> => {
     const filter = textIn(fields, 'filter')

@@ -2,8 +2,8 @@
 // Detail page of a schema: topic bindings, payload validation and versions.
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
-import type { SchemaAnswer, SchemaVersion } from '../../api/answers.ts'
 import { usePolled } from '../../api/polled.ts'
+import type { SchemaAnswer, SchemaVersion } from '../../api/types.ts'
 import { useActing } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, SelectField } from '../../part/dialog-form.tsx'
@@ -25,7 +25,10 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
   const { data: versions = [], meta } = schema.value ?? {}
   const [newest] = versions
   const setRule = (fields: FormData): Promise<unknown> =>
-    acting.send(api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }), 'The compatibility level was saved.')
+    acting.send(
+      api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }),
+      'The compatibility level was saved.',
+    )
   const remove = (version: number): void =>
     void acting.act(() => api.remove(`${path}/versions/${version}`), `Version ${version} was deleted.`)
   return (
@@ -34,9 +37,7 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
         <a href={linkTo(['schemas'])}>Schemas</a>
       </p>
       <Title text={name} note={newest && wordsOf(newest.type, SCHEMA_TYPES)}>
-        {isAdmin && newest && (
-          <SchemaForm key={newest.version} api={api} acting={acting} text="Add a version" before={{ name, ...newest }} />
-        )}
+        {isAdmin && newest && <SchemaForm key={newest.version} api={api} acting={acting} text="Add a version" before={newest} />}
       </Title>
       <Outcome of={acting} />
       <Failure of={schema.failure} />
@@ -50,7 +51,9 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
           </div>
           <div class="line">
             <h2>Versions</h2>
-            <span class="muted">A payload must match at least one version. New versions {wordsOf(meta.compatibility, COMPATIBILITIES)}.</span>
+            <span class="muted">
+              A payload must match at least one version. New versions {wordsOf(meta.compatibility, COMPATIBILITIES)}.
+            </span>
             {isAdmin && (
               <DialogForm text="Change compatibility" send="Change" onSend={setRule}>
                 <SelectField name="compatibility" label="New versions" options={COMPATIBILITIES} value={meta.compatibility} />

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// Names for the admin API's response types. The globals `AdminApiSchemas` and `AdminApiResponses` are generated from the OpenAPI
+// document by `npm run typecheck` (scripts/gen-api-types.mjs).
+import type { Schema } from '../docs/open-api.ts'
+
+/** All paginated routes share this envelope. */
+export interface PageAnswer<T> {
+  readonly data: readonly T[]
+  readonly meta: AdminApiResponses['GET /clients']['meta']
+}
+
+/** An unpaginated list, which may be truncated. */
+export interface ListAnswer<T> {
+  readonly data: readonly T[]
+  readonly meta?: Omit<PageAnswer<T>['meta'], 'next'>
+}
+
+export type Problem = AdminApiSchemas['Problem']
+
+// Cluster
+export type NodeAnswer = AdminApiSchemas['Node']
+export type MemberAnswer = AdminApiSchemas['Member']
+export type RaftGroup = AdminApiSchemas['RaftGroup']
+export type Alarm = AdminApiSchemas['Alarm']
+export type Archive = AdminApiSchemas['Archive']
+export type Log = AdminApiSchemas['Log']
+export type Setting = AdminApiSchemas['Setting']
+export type ConfigVersion = AdminApiSchemas['ConfigVersion']
+export type StatsAnswer = AdminApiSchemas['Stats']
+export type Latency = NonNullable<StatsAnswer['latency']>['acknowledged']
+
+// Clients
+export type Connection = AdminApiSchemas['Connection']
+export type ConnectionTotals = AdminApiSchemas['ConnectionTotals']
+export type Client = AdminApiSchemas['Client']
+export type Session = AdminApiSchemas['Session']
+export type SessionDetail = AdminApiSchemas['SessionDetail']
+export type Subscription = AdminApiSchemas['Subscription']
+export type SharedGroup = AdminApiSchemas['SharedGroup']
+export type BrokerEvent = AdminApiSchemas['Event']
+export type TracedPacket = AdminApiSchemas['TracedPacket']
+export type Finding = AdminApiSchemas['Finding']
+export type Diagnosis = AdminApiResponses['GET /diagnosis']
+
+// Messages
+export type Message = AdminApiSchemas['Message']
+export type RetainedMessage = AdminApiSchemas['RetainedMessage']
+export type DelayedMessage = AdminApiSchemas['DelayedMessage']
+export type Topic = AdminApiSchemas['Topic']
+export type MeasuredTopic = AdminApiSchemas['MeasuredTopic']
+export type TopicFlow = AdminApiSchemas['TopicMetrics']
+export type TopicSettings = AdminApiSchemas['TopicSettings']
+export type SeriesRow = AdminApiSchemas['SeriesRow']
+export type SeriesPart = AdminApiResponses['GET /series']
+export type MessagePage = AdminApiResponses['GET /messages']
+export type Payload = Pick<Message, 'payload' | 'payloadEncoding' | 'payloadBytes'>
+
+// Payload schemas
+export type SchemaSummary = AdminApiSchemas['SchemaSummary']
+export type SchemaVersion = AdminApiSchemas['SchemaVersion']
+export type SchemaTopics = SchemaSummary['topics'][number]
+export type SchemaAnswer = AdminApiResponses['GET /schemas/{name}']
+export type Verdict = AdminApiResponses['POST /schemas/{name}/check']
+
+// Access control
+export type User = AdminApiSchemas['User']
+export type Rule = AdminApiSchemas['Rule']
+export type Ban = AdminApiSchemas['Ban']
+export type Operator = AdminApiSchemas['Operator']
+export type ApiKey = AdminApiSchemas['ApiKey']
+export type Role = Operator['role']
+export type LoginAnswer = AdminApiResponses['POST /login']
+export type CreatedApiKey = AdminApiResponses['POST /api-keys']
+
+// Kafka
+export type KafkaTopic = AdminApiSchemas['KafkaTopic']
+export type KafkaPartition = AdminApiSchemas['KafkaPartition']
+export type KafkaTopicSetting = AdminApiSchemas['KafkaTopicSetting']
+export type KafkaGroupSummary = AdminApiSchemas['KafkaGroupSummary']
+export type KafkaGroup = AdminApiSchemas['KafkaGroup']
+export type KafkaGroupOffset = AdminApiSchemas['KafkaGroupOffset']
+export type KafkaMember = KafkaGroup['members'][number]
+
+// Connectors
+export type Connector = AdminApiSchemas['Connector']
+export type DeadLetter = AdminApiSchemas['DeadLetter']
+/** The API declares `settings` as arbitrary JSON; it holds a JSON Schema. */
+export type ConnectorType = Omit<AdminApiSchemas['ConnectorType'], 'settings'> & { readonly settings: Schema }
+/** `parseResponse` leaves `result` as JSON text. */
+export type Preview = Omit<AdminApiResponses['POST /connector-preview'], 'result'> & { readonly result?: string }
