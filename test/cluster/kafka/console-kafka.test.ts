@@ -48,8 +48,9 @@ test('a topic is made and looked into, and the offsets of its group are reset, i
   await dialog.getByRole('button', { name: 'Delete' }).click()
   await page.getByText('There is no consumer group with this name.').waitFor()
 
-  await producer.connect()
-  context.after(() => producer.disconnect())
+  const admin = kafka.admin()
+  await admin.connect()
+  context.after(() => admin.disconnect())
   await page.getByRole('link', { name: 'Clients', exact: true }).click()
   await page.getByRole('rowheader', { name: 'kafkajs' }).waitFor()
   await page.getByText('1 connected').waitFor()
