@@ -364,7 +364,7 @@ describe('the pages of the admin port', () => {
     await page.getByRole('button', { name: 'Connect' }).click()
     await page.getByRole('button', { name: 'Disconnect' }).click()
     await page.getByText('Not connected').waitFor()
-    assert.equal(await page.getByRole('alert').textContent(), '')
+    assert.equal(await page.getByRole('alert').count(), 0)
 
     const api = await ConnectorApi.login(server.httpPort, PASSWORD)
     await api.ask('POST', '/bans', { kind: 'client-id', value: 'banned' })
