@@ -102,7 +102,8 @@ export function composeMember(
   const standing = composeController(ports, config, service, metadata.group, directory, { self: nodeId, others, server, client })
   const time = new TimeCouncil(clock, ports.logger, cluster, { self: nodeId, leader: () => metadata.group.status().leader, others })
   const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
-  const roster = new Roster(clock, service.tables, { self: nodeId, standing, members, rolesOf, leads: () => metadata.group.leads })
+  const leads = (): boolean => metadata.group.leads
+  const roster = new Roster(clock, service.tables, { self: nodeId, standing: standing, members, rolesOf, leads })
   const side = sideOf(service, standing, roster, cluster, () => others().filter((node) => hasLogs(rolesOf(node))))
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
@@ -134,13 +135,11 @@ export function composeMember(
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, shown, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
-  const starting = [service, ...trust.late, ...admin.access, directory, time, standing, ...placement.late, ...messaging.components, roster]
+  const metaUsers = [...trust.late, ...admin.access, directory, time, standing, ...placement.late]
+  const starting = [service, ...metaUsers, ...messaging.components, roster]
+  const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal]
   return [
-    ...admin.server,
-    server,
-    ...health.components,
-    ...trust.early,
-    removal,
+    ...beforeQuorum,
     host,
     ...placement.early,
     ...starting,

@@ -136,12 +136,7 @@ export function composeAdmin(
       openTunnel(server, {
         mayPass: (token, address) => isOperator(access, token, address),
         addressOf,
-        targetProxy: listenersOf(config).find(({ transport }) => transport === 'ws')?.proxy,
-        target: () =>
-          view.process
-            ?.addresses()
-            .find((address) => address.startsWith('ws '))
-            ?.slice('ws '.length),
+        ...webSocketTarget(config, view),
       }),
   }
   return {
@@ -149,6 +144,16 @@ export function composeAdmin(
     access: [access, ...followers],
   }
 }
+
+/** The MQTT WebSocket listener to which the console's client is tunnelled. */
+const webSocketTarget = (config: Config, { process }: AdminView) => ({
+  targetProxy: listenersOf(config).find(({ transport }) => transport === 'ws')?.proxy,
+  target: () =>
+    process
+      ?.addresses()
+      .find((address) => address.startsWith('ws '))
+      ?.slice('ws '.length),
+})
 
 /** Resolved for each request, since a proxy may send the requests of many clients over one connection. */
 function clientAddresses({ logger }: Ports, { admin, security }: Config): (request: HttpBindings['incoming']) => string {
