@@ -46,4 +46,10 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasKafka: true,
     hasArchives: true,
   },
+  {
+    commit: 'd69d329643a62d611722bd5a3ef872f7d048066a',
+    reason: 'Format 4: the history of connector record ids, Mosquitto and bcrypt password hashes, and draft-04 schemas.',
+    hasKafka: true,
+    hasArchives: true,
+  },
 ]
