@@ -200,7 +200,7 @@ test('/health says from the beginning what a node waits for that joins a cluster
   const [own, member] = [await freePort(), await freePort()]
   const settings = ['join=true', 'node_id=2', `grpc_port=${own}`, `meta_addrs=1=127.0.0.1:${member},2=127.0.0.1:${own}`]
   const server = await ServerProcess.spawn({ directory: temporaryDirectory(context), settings, context })
-  await server.untilWritten('waiting for the cluster')
+  await server.untilWritten('waiting to join the cluster')
   const { status, text } = await fetchText(server, '/health/ready')
   assert.equal(status, 503)
   assert.match(text, /waiting to join the cluster: cannot reach node 1 at 127\.0\.0\.1:\d+: connect ECONNREFUSED [\d.:]+"/)

@@ -93,7 +93,7 @@ test('the emptied first node of a grown cluster forms no second one, and rejoins
   for (const node of [2, 3]) await cluster.process(node).kill()
   cluster.wipe(1)
   const joining = await cluster.spawnJoiner(1, 2)
-  await joining.untilWritten('waiting for the cluster')
+  await joining.untilWritten('waiting to join the cluster')
   await joining.kill()
 
   // With only itself in meta_addrs it cannot know, and serves until the first member is back.

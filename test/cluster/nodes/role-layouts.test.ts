@@ -32,7 +32,7 @@ test('nodes that start in the wrong order say what they wait for, and are ready 
   const cluster = await MetaCluster.plan(context, { nodes: 1 })
   const broker = await cluster.spawnBroker('early')
   const engine = await cluster.spawnJoiner(2, 1, ['roles=engine'])
-  for (const node of [broker, engine]) await untilHealth(node, 503, /waiting for the cluster/)
+  for (const node of [broker, engine]) await untilHealth(node, 503, /waiting to join the cluster/)
 
   await untilHealth(await cluster.spawn(1), 200)
   await broker.untilReady()
