@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The one file of a backup, which is written and read from its beginning to its end.
+// The backup file format, which is written and read sequentially.
 //
 //   backup   := magic record* end
 //   record   := length u32 | crc u32 | kind u8 | bytes          `length` counts the kind and the bytes, `crc` is of both
@@ -8,7 +8,7 @@
 //   pairs    := (key length u32 | value length u32 | key | value)*
 //   file     := JSON {"path", "size"}                            the parts that follow are its bytes
 //   contents := JSON of what the backup holds                    the last record
-//   failure  := why the node could not go on                     in place of the rest
+//   failure  := why the node had to abort it                     in place of the rest
 //
 // Integers are big-endian.
 import { crc32c } from '#base/binary/crc32c'
@@ -19,7 +19,7 @@ import type { KvPair } from '#base/port/kv'
 const MAGIC = Buffer.from('RobustMQ backup 1\n')
 const HEADER_BYTES = 8
 const PAIR_BYTES = 8
-/** More than any record that is written: a pair is never cut in two. */
+/** Larger than any record written. A key-value pair is never split across records. */
 const RECORD_BYTES_MAX = 1 << 30
 
 const KINDS = ['head', 'pairs', 'file', 'part', 'contents', 'failure'] as const
@@ -30,16 +30,16 @@ export interface BackupRecord {
   readonly bytes: Buffer
 }
 
-/** What a node says of itself. */
+/** Describes the node that made the backup. */
 export interface BackupHead {
-  /** Of RobustMQ. */
+  /** RobustMQ version. */
   readonly version: string
   readonly createdAt: string
   readonly clusterName: string
   readonly nodeId: number
-  /** Keys that the data was laid out with, by path. */
+  /** Config values that determine the data layout, by key path. */
   readonly numbers: Readonly<Record<string, number>>
-  /** Taken without a quorum: each Raft group is as far as this node had it, and they may not fit together. */
+  /** Taken without a quorum, so the Raft groups may be stale and inconsistent with each other. */
   readonly isAsItIs?: true
 }
 
@@ -70,7 +70,7 @@ export class BackupWriter {
   }
 }
 
-/** The records of a backup, all bytes of which are verified. Throws dataDamaged where they are not what was written, and with the reason of a node that could not go on. */
+/** Yields verified records. Throws dataDamaged on corruption, or if the backup ends with a failure record. */
 export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator<BackupRecord, void> {
   const source = new ByteSource(chunks)
   try {
@@ -102,14 +102,14 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
   }
 }
 
-/** Reads a backup to its end, and resolves with what it holds. Rejects as `readBackup` throws. */
+/** Verifies a whole backup and resolves with its summary. Fails like `readBackup`. */
 export async function contentsOf(chunks: AsyncIterable<Buffer>): Promise<unknown> {
   let contents: unknown
   for await (const { kind, bytes } of readBackup(chunks)) if (kind === 'contents') contents = JSON.parse(bytes.toString())
   return contents
 }
 
-/** Of one record. */
+/** Encodes the body of a `pairs` record. */
 export function encodePairs(pairs: readonly KvPair[]): Buffer {
   const parts = pairs.flatMap(({ key, value }) => {
     const lengths = Buffer.allocUnsafe(PAIR_BYTES)
@@ -134,12 +134,12 @@ export function decodePairs(bytes: Buffer): readonly KvPair[] {
 const damagedAt = (position: number): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `the backup is damaged at byte ${position}`)
 
-/** Bytes that come in chunks of any size. */
+/** Reads exact byte counts from a stream of arbitrary chunks. */
 class ByteSource {
   readonly #chunks: AsyncIterator<Buffer>
   #parts: Buffer[] = []
   #held = 0
-  /** Of the next byte. */
+  /** Stream offset of the next byte. */
   position = 0
 
   constructor(chunks: AsyncIterable<Buffer>) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A backup on its way to whoever reads it. It keeps files of the node from going, so it ends with its reader, and when that takes nothing for a minute.
+// Streams a backup. An open backup pins the node's files, so it closes when the reader disconnects or is idle for a minute.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -27,7 +27,7 @@ export class BackupStream implements AsyncIterableIterator<Buffer> {
   async next(): Promise<IteratorResult<Buffer, undefined>> {
     this.#timer?.cancel()
     if (this.#close === undefined)
-      throw new PlatformError(ERROR_CODES.stopping, 'the backup was given up, as nobody has read on for a minute')
+      throw new PlatformError(ERROR_CODES.stopping, 'the backup was aborted because its reader was idle for a minute')
     const { value, done } = await this.#chunks.next()
     if (done === true) {
       await this.#end()

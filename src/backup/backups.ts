@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes backups of a node that runs. It copies nothing on its own disk: what is sent is a view of the store, and log files that stay open until they have been read.
+// Online backups. Nothing is copied to the local disk: a backup streams a snapshot of the store, and log files that stay open until
+// they have been read.
 import { assert } from '#base/assert'
 import { pagesOf } from '#base/collection/kv-pages'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
@@ -14,29 +15,28 @@ import { BackupStream } from './backup-stream.ts'
 import type { Census } from './census.ts'
 import { Pace, pairRecords, RECORD_BYTES } from './paced-records.ts'
 
-/** What a backup is made of. */
 export interface BackupSource {
   readonly about: Omit<BackupHead, 'createdAt'>
-  /** Resolves when all that was committed at the time of the call is here. */
+  /** Resolves when this node has everything that was committed before the call. */
   catchUp(): Promise<void>
-  /** What the cluster has and this node lacks, in a sentence; undefined when it has all. */
+  /** Describes the cluster data that this node lacks, if any. */
   lacks(): string | undefined
-  /** The logs, and what `view` opens, as of one moment. */
+  /** Captures the logs and the result of `view` at a single point in time. */
   copy<View>(view: () => View): Promise<NodeCopy<View>>
   census(): Census
 }
 
 export interface Backup {
   readonly createdAt: string
-  /** About: the store is smaller on the disk than in a backup. */
+  /** An estimate: the store is smaller on disk than in a backup. */
   readonly bytes: number
-  /** To be read once, or given up. */
+  /** Must be consumed once, or closed. */
   readonly chunks: AsyncIterable<Buffer>
 }
 
 type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Logger }
 
-/** Below every key, and above: a key begins with the letter of its layer. */
+/** Covers every key, because keys start with the letter of their layer. */
 const ALL = { gte: Buffer.of(0), lt: Buffer.of(0xff) }
 
 export class Backups {
@@ -50,8 +50,8 @@ export class Backups {
   }
 
   /**
-   * A backup that holds all that was acknowledged before the call; `isAsItIs`: all that this node knows of, without asking the others. Rejects with quotaExceeded while another is made, with
-   * notReady when a majority cannot be asked, and with conflict when it is not all here.
+   * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check. Rejects
+   * with quotaExceeded during another backup, notReady without a quorum, and conflict if this node lacks data.
    */
   async begin(isAsItIs: boolean): Promise<Backup> {
     if (this.#isBusy)
@@ -99,7 +99,7 @@ export class Backups {
       yield writer.json('contents', { ...about, createdAt, ...census.result() })
       yield writer.end()
     } catch (error) {
-      this.#ports.logger.log('error', 'a backup was broken off', { reason: messageOf(error) })
+      this.#ports.logger.log('error', 'backup failed', { reason: messageOf(error) })
       yield Buffer.concat(writer.record('failure', Buffer.from(messageOf(error))))
     }
   }

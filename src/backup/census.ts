@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Counts what a backup holds while it is written. What a pair means is known to the layer that has written it.
+// Summarizes a backup's contents while it is written. Each layer implements this for its own keys.
 import type { KvPair } from '#base/port/kv'
 
 export interface Census {
   count(pair: KvPair): void
-  /** Numbers by name, and lists of what has a name. */
+  /** Counts by name, and lists of named objects. */
   result(): Readonly<Record<string, unknown>>
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replaces the data of a node by data that was built beside it, so that a crash at any point leaves something that can be continued. The name of one
-// marker file in `recovery/` tells how far the replacement has come:
+// Replaces a node's data with a copy built beside it, and can resume after a crash at any point. The name of a marker file in
+// `recovery/` records the stage:
 //
 //   requested   the old data is untouched, and `recovery/new` is being filled
 //   built       `recovery/new` is complete, and the old data is moving to `recovery/old`
@@ -19,7 +19,7 @@ const markerOf = (stage: Stage): string => `${DIRECTORY}/${stage}`
 /** Only `stage` may be called by two processes at a time. */
 export class DataReplacement {
   readonly #disk: Disk
-  /** Full paths: of the working directory, and of the place for the new data. */
+  /** Absolute paths of the working directory and of the new data. */
   readonly path: string
   readonly newPath: string
 
@@ -29,7 +29,7 @@ export class DataReplacement {
     this.newPath = disk.fullPath(NEW)
   }
 
-  /** Undefined when no replacement is under way. */
+  /** Undefined when no replacement is in progress. */
   async stage(): Promise<Stage | undefined> {
     const names = await this.#disk.list(DIRECTORY)
     return STAGES.find((stage) => names.includes(stage))

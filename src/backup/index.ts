@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Backups, as roles compose them.
+// Public interface of the backup layer.
 
 export { type ArchivesOfNode, archiveRoutes } from './admin/archives-admin.ts'
 export { backupRoutes } from './admin/backup-admin.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The files of Raft logs that no process has open: all of them on a stopped node, and those of single topics on a node that waits for a quorum.
+// Reads Raft log files that no process has open: all logs of a stopped node, or the dedicated logs of a node waiting for a quorum.
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { CopiedFile } from '#raft'
 
-/** Files that a backup may hold, and nothing else. */
+/** The only paths allowed in a backup. */
 export const LOG_FILE = /^(wal|segments|logs\/\d{1,10})\/\d{20}\.(log|index)$/
 export const SHARED_LOGS = ['wal', 'segments']
 export const OWN_LOGS = 'logs'

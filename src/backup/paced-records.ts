@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes records of pairs of the store, at a pace that leaves most of the loop to the clients of the node.
+// Encodes key-value pairs as backup records, throttled to leave most of the event loop to clients.
 
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
@@ -8,9 +8,9 @@ import { type BackupWriter, encodePairs } from './backup-format.ts'
 import type { Census } from './census.ts'
 
 export const RECORD_BYTES = 256 * 1024
-/** For each part of the time that a backup takes, so many are left to others. */
+/** Milliseconds of pause per millisecond of work. */
 const REST = 2
-/** Rests that are shorter are put together. */
+/** Shorter pauses accumulate until they reach this length. */
 const REST_MS_MIN = 5
 
 export async function* pairRecords(
@@ -38,7 +38,7 @@ export async function* pairRecords(
   yield* writer.record('pairs', encodePairs(pairs))
 }
 
-/** Leaves most of the time of the loop to others, whoever reads the backup. */
+/** Limits a backup's share of the event loop, however fast its reader is. */
 export class Pace {
   readonly #clock: Clock
   #begunMs: number

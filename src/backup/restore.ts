@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes an empty data directory that of a node which has all that a backup holds, and is the only member of its cluster.
+// Restores a backup into an empty data directory, as a single-node cluster.
 //
-// A marker stands in the directory until everything is there and durable. With it no node starts, and the next restore begins anew.
+// A marker file exists until all data is durable. The marker prevents the node from starting, and makes the next restore start over.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -21,9 +21,9 @@ export interface RestorePorts {
 
 export interface RestoreTarget {
   readonly nodeId: number
-  /** Takes over what the backup says of itself, before any data is written. Rejects when the configuration does not fit it. */
+  /** Called with the backup's header before any data is written. Rejects if the configuration is incompatible. */
   accept(head: BackupHead): Promise<void>
-  /** Whether a pair of the store is of any use to a node that begins a cluster of its own. */
+  /** Whether a key-value pair carries over to the new cluster. */
   keeps(pair: KvPair): boolean
   /** Opens the store of the node, once. */
   openKv(): Promise<Kv>
@@ -31,19 +31,22 @@ export interface RestoreTarget {
   finish?(): Promise<void>
 }
 
-/** Rejects with dataDamaged when a restore into this directory has not come to its end. */
+/** Rejects with dataDamaged if a restore into this directory was interrupted. */
 export async function refuseUnfinished(disk: Disk): Promise<void> {
   if (!(await disk.exists(MARKER))) return
-  const text = `a restore into ${disk.fullPath('')} was broken off: give the command robustmq restore again, or robustmq ctl archive restore`
+  const text = `a restore into ${disk.fullPath('')} was interrupted: run robustmq restore again, or robustmq ctl archive restore`
   throw new PlatformError(ERROR_CODES.dataDamaged, text)
 }
 
-/** Resolves with what the backup holds. Rejects with conflict when there is data, and with dataDamaged for a backup that is not whole; then the directory is as before. */
+/**
+ * Resolves with the backup's summary. Rejects with conflict if the directory has data, and with dataDamaged for a corrupt or truncated
+ * backup. A failure leaves the directory unchanged.
+ */
 export function restoreBackup(ports: RestorePorts, target: RestoreTarget, chunks: AsyncIterable<Buffer>): Promise<unknown> {
   return fillEmpty(ports.disk, () => new Restore(ports, target).run(chunks))
 }
 
-/** Lets `fill` write into the data directory, under the marker. Rejects with conflict when there is data, and as `fill` does; then the directory is as before. */
+/** Runs `fill` while the marker exists, and removes its output if it fails. Rejects with conflict if the directory has data. */
 export async function fillEmpty<Result>(disk: Disk, fill: () => Promise<Result>): Promise<Result> {
   await requireEmpty(disk)
   if (await disk.exists(MARKER)) await removeRestored(disk)
@@ -60,7 +63,7 @@ export async function fillEmpty<Result>(disk: Disk, fill: () => Promise<Result>)
   }
 }
 
-/** Rejects with conflict when the directory has data, other than that of a restore which was broken off. */
+/** Rejects with conflict if the directory has data, except that left by an interrupted restore. */
 export async function requireEmpty(disk: Disk): Promise<void> {
   if ((await disk.exists(MARKER)) || !(await hasData(disk))) return
   throw new PlatformError(ERROR_CODES.conflict, `${disk.fullPath('')} holds data already: a restore needs an empty data_path`)
@@ -136,7 +139,7 @@ class Restore {
 
   async #write(bytes: Buffer): Promise<void> {
     const file = this.#file
-    if (file === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, 'the backup has bytes of no file')
+    if (file === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, 'the backup has file data without a file header')
     await file.written.write(file.at, [bytes])
     file.at += bytes.length
     await this.#endIfWhole()
@@ -161,7 +164,7 @@ async function removeMarker(disk: Disk): Promise<void> {
   await disk.syncDirectory('')
 }
 
-/** What a restore writes. */
+/** Removes everything that a restore writes. */
 export async function removeRestored(disk: Disk): Promise<void> {
   const own = await ownLogDirectories(disk)
   for (const directory of [...DIRECTORIES, ...own, OWN_LOGS]) {

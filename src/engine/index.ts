@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The storage engine, as roles compose it. Others use it through contract/client/engine-client.
+// The engine's interface for `roles`. Other layers use contract/client/engine-client.
 
 export { topicsAnywhere } from './admin/topics-anywhere.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The store of one archive, whatever its type: it opens the backend at the first call, gives every call a deadline, repeats what failed by chance, and words the failures.
+// The store of one archive, of any type. It opens the backend lazily, applies deadlines, retries transient failures and formats
+// errors.
 import { type ArchiveRow, PLACE_KEYS } from '#base/config/check/archive-check'
 import { isSame } from '#base/config/reload'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
@@ -12,18 +13,21 @@ import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, 
 import { openBackend } from './open-backend.ts'
 import { readPlace, withoutSecrets } from './place.ts'
 
-/** A call has the `timeout` of the table for each of so many bytes. */
+/** The configured `timeout` applies per this many bytes. */
 const BYTES_OF_TIMEOUT = 4 * 1024 * 1024
 const CALLS_MAX = 1024
-/** Names of one call to the backend. */
+/** Objects deleted per backend call. */
 const REMOVED_MAX = 64
-/** Before the second and the third attempt: enough for a connection that the server had closed, a deadlock, a single 503. Longer waits are the caller's. */
+/**
+ * Delays before the second and third attempt, enough for a stale connection, a deadlock or a single 503. Longer backoff is up to the
+ * caller.
+ */
 const PAUSES_MS = [50, 400]
 
 interface Opened {
   readonly place: Place
   readonly backend: Backend
-  /** Attempts under way. A backend that was replaced is closed after the last. */
+  /** Attempts in flight. A replaced backend is closed when the last one ends. */
   users: number
 }
 
@@ -33,7 +37,7 @@ export class ArchiveStore implements PackStore {
   readonly #calls = new Set<AbortController>()
   #row: ArchiveRow
   #opened: Opened | undefined
-  /** Undefined when the next call is to read the secrets again. */
+  /** Cleared to make the next call reread the secrets. */
   #place: Promise<Place> | undefined
   #isClosed = false
   #warning: string | undefined
@@ -48,13 +52,13 @@ export class ArchiveStore implements PackStore {
     return this.#warning
   }
 
-  /** Calls from now on go by this table, and by what the files that it names hold now. */
+  /** Applies new settings, and rereads their secrets on the next call. */
   change(row: ArchiveRow): void {
     this.#row = row
     this.#place = undefined
   }
 
-  /** Calls under way reject at once, and so do later ones. */
+  /** Rejects in-flight and future calls. */
   close(): void {
     this.#isClosed = true
     for (const call of this.#calls) call.abort(unreachable('it was closed'))
@@ -69,7 +73,7 @@ export class ArchiveStore implements PackStore {
   async read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]> {
     this.#demandName(name)
     const wanted = ranges.filter(({ length }) => length > 0)
-    // Without any bytes to read, it is still to be found out whether the object is there.
+    // An empty read must still check that the object exists.
     const asked = wanted.length > 0 ? wanted : [{ offset: 0, length: 1 }]
     const buffers = await this.#call(`read ${name}`, bytesOf(asked), (backend, signal) => backend.read(name, asked, signal))
     if (buffers === undefined) throw this.#failure(ERROR_CODES.notFound, `there is no object ${name}`)
@@ -93,12 +97,12 @@ export class ArchiveStore implements PackStore {
     }
   }
 
-  /** Names come from stored data too, and one with '..' would lead out of the archive. */
+  /** Prevents path traversal, because names also come from stored data. */
   #demandName(name: string): void {
     if (!isObjectName(name)) throw this.#failure(ERROR_CODES.invalid, `${JSON.stringify(name)} is no name of an object`)
   }
 
-  /** Ends with its deadline, even when the backend does not. */
+  /** Enforces the deadline even if the backend ignores the signal. */
   async #call<T>(tried: string, bytes: number, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
     const call = new AbortController()
     const { signal } = call
@@ -111,7 +115,7 @@ export class ArchiveStore implements PackStore {
       return await untilAborted(signal, this.#repeat(signal, work))
     } catch (error) {
       const code = isPlatformError(error, ERROR_CODES.configInvalid) ? ERROR_CODES.configInvalid : ERROR_CODES.unreachable
-      // A key may have been replaced in its file.
+      // A credential file may have been rotated.
       if (code === ERROR_CODES.configInvalid) this.#place = undefined
       throw this.#failure(code, `cannot ${tried}: ${messageOf(error)}`)
     } finally {
@@ -142,7 +146,7 @@ export class ArchiveStore implements PackStore {
     try {
       return await work(opened.backend, signal)
     } catch (error) {
-      // Without a cause: what clients throw may hold the whole login.
+      // No `cause`, because client library errors may contain credentials.
       throw (isLasting(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), place))
     } finally {
       if (--opened.users === 0 && opened !== this.#opened) opened.backend.close()
@@ -178,11 +182,14 @@ export class ArchiveStore implements PackStore {
   }
 }
 
-/** Besides what the backend says: a missing package, and a certificate that nobody trusts. Clients give that codes of their own, but keep the words of OpenSSL. */
+/**
+ * Misconfiguration, a missing package or an untrusted certificate. Clients use different codes for certificate errors but keep
+ * OpenSSL's message.
+ */
 const isLasting = (error: unknown): boolean =>
   isPlatformError(error)
     ? [ERROR_CODES.configInvalid, ERROR_CODES.platformUnsupported].includes(error.code)
     : /certificate/i.test(messageOf(error))
 
-/** All that a backend is opened with. */
+/** The settings whose change requires reopening the backend. */
 const whereIs = (place: Place): readonly unknown[] => [place.type, place.authority, ...PLACE_KEYS.map((key) => place[key])]

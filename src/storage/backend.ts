@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What each type of archive implements, and is given. Deadlines, repetitions and the hiding of secrets are not its job: see archive-store.ts.
+// The interface of an archive type. Deadlines, retries and secret redaction are handled by archive-store.ts.
 import type { ArchiveRow } from '#base/config/check/archive-check'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,11 +9,11 @@ import type { Ports } from '#base/port/ports'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 
 export interface ArchivePorts extends Pick<Ports, 'clock' | 'random' | 'hashing' | 'files' | 'logger' | 'backends' | 'environment'> {
-  /** Of the node. A command that only reads an archive has none. */
+  /** The node's data directory. Absent for commands that only read an archive. */
   readonly disk?: Disk
 }
 
-/** As `PackStore`. A call is given up by its signal. What it rejects with counts as `unreachable`, unless it is made by a function below. */
+/** Like `PackStore`, with abort signals. Errors count as transient unless created by `misconfigured`. */
 export interface Backend {
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void>
   /** Undefined when there is no such object. A buffer is shorter than its range where the object ends. There is at least one range, and none is empty. */
@@ -21,36 +21,36 @@ export interface Backend {
   /** `after` is '' for the first page. */
   list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]>
   remove(names: readonly string[], signal: AbortSignal): Promise<void>
-  /** No call is under way, and none follows. */
+  /** Called after the last call has finished. */
   close(): void
 }
 
-/** A table with the secrets in place of their references. */
+/** An `[[archive]]` table with its secret references resolved. */
 export interface Place extends ArchiveRow {
-  /** What the file `ca` holds. */
+  /** Contents of the `ca` file. */
   readonly authority?: string
 }
 
 export interface BackendGround extends ArchivePorts {
   readonly backends: Backends
-  /** Says what an operator should look at although the archive works; undefined takes it back. */
+  /** Sets a non-fatal operator warning, or clears it with undefined. */
   warn(warning: string | undefined): void
 }
 
-/** Objects of one answer to `list`. */
+/** Page size of `list`. */
 export const PAGE_OBJECTS = 1000
 
-/** Sorts behind every character of a name. */
+/** Sorts after every character allowed in a name. */
 export const BEYOND_NAMES = '~'
 
-/** Whether it can be the name of an object. Others may keep files in the same place. */
+/** Distinguishes valid object names from foreign files in the same location. */
 export const isObjectName = (name: string): boolean =>
   name.length <= 255 && name.split('/').every((part) => /^(?!\.\.?$)[a-z0-9._-]+$/.test(part))
 
-/** Time may mend it. */
+/** A transient failure. */
 export const unreachable = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
 
-/** An operator has to mend it. */
+/** A failure that an operator must fix. */
 export const misconfigured = (reason: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, reason)
 
 export const bytesOf = (parts: readonly { readonly length: number }[]): number => parts.reduce((sum, { length }) => sum + length, 0)

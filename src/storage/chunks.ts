@@ -3,17 +3,17 @@
 import type { ByteRange } from '#contract/client/pack-store'
 import { bytesOf } from './backend.ts'
 
-/** Part of the stored format. Below what any server takes at once, and small enough not to hold up Redis. */
+/** Part of the stored format. Fits every server's request limit, and is small enough not to stall Redis. */
 export const CHUNK_BYTES = 1024 * 1024
 
-/** What a range has of one chunk; `offset` counts from the start of the chunk. */
+/** The part of a range within one chunk. `offset` is relative to the chunk. */
 export interface Piece extends ByteRange {
   readonly chunk: number
 }
 
 export const chunkCount = (bytes: number): number => Math.max(1, Math.ceil(bytes / CHUNK_BYTES))
 
-/** Each chunk is copied together when it is asked for. */
+/** Assembles chunks lazily. */
 export function* chunksOf(parts: readonly Buffer[]): Generator<Buffer> {
   let slices: Buffer[] = []
   let room = CHUNK_BYTES
@@ -33,10 +33,10 @@ export function* chunksOf(parts: readonly Buffer[]): Generator<Buffer> {
   yield Buffer.concat(slices)
 }
 
-/** Of one request to the server. */
+/** Pieces per request. */
 const PIECES_MAX = 32
 
-/** One buffer for each range. `read` is given about a chunk's worth of pieces at a time, and gives fewer bytes for those that the object lacks. */
+/** Returns one buffer per range. `read` gets about one chunk of pieces per call, and returns short buffers for missing data. */
 export async function readInPieces(
   ranges: readonly ByteRange[],
   read: (pieces: readonly Piece[]) => Promise<readonly Buffer[]>,

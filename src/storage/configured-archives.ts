@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The archives that the [[archive]] tables of a node name. Nothing is read, loaded or connected before the first call to a store.
+// The archives in a node's [[archive]] tables. Nothing is read, loaded or connected before the first call to a store.
 import type { Component } from '#base/component'
 import { type ArchiveRow, conflictsWithNode } from '#base/config/check/archive-check'
 import type { Config } from '#base/config/schema'
@@ -12,7 +12,7 @@ import { describePlace } from './place.ts'
 
 export interface ArchiveDescription {
   readonly type: ArchiveType
-  /** For people; it holds no secret. */
+  /** Human-readable location, without secrets. */
   readonly place: string
 }
 
@@ -36,7 +36,7 @@ export class ConfiguredArchives implements Archives, Component {
 
   async start(): Promise<void> {}
 
-  /** Calls under way reject with `unreachable`. */
+  /** In-flight calls reject with `unreachable`. */
   async stop(): Promise<void> {
     for (const { archive } of this.#entries.values()) archive.store.close()
   }
@@ -68,7 +68,7 @@ export class ConfiguredArchives implements Archives, Component {
     return row === undefined ? undefined : { type: row.type, place: describePlace(row) }
   }
 
-  /** What is wrong with settings of topics that are made at run time, besides what their keys say. */
+  /** Describes a conflict between run-time topic settings and this node's archives, if any. */
   problemOf(topic: TopicRow): string | undefined {
     const [conflict] = conflictsWithNode(topic, this.#config)
     return conflict === undefined ? undefined : `${conflict.path} = "${topic.archive}": expected ${conflict.expected}`

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From a table to the place that it means: its secrets are read when it is first used, and kept out of all that is told about it.
+// Resolves the secrets of an `[[archive]]` table, and redacts them from messages.
 import { type ArchiveRow, expectedOfUrl } from '#base/config/check/archive-check'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { messageOf } from '#base/error'
@@ -10,7 +10,10 @@ import { type ArchivePorts, misconfigured, type Place } from './backend.ts'
 
 const SECRET_KEYS = ['url', 'accessKey', 'secretKey', 'sessionToken', 'password'] as const
 
-/** Rejects with configInvalid. Archives are defined in the configuration of the node alone, so unlike connectors they may refer to any variable and any file. */
+/**
+ * Rejects with configInvalid. Archives come only from the node's configuration, so unlike connectors they may reference any variable
+ * or file.
+ */
 export async function readPlace({ environment = {}, files }: ArchivePorts, dataPath: string, row: ArchiveRow): Promise<Place> {
   const read = (path: string): Promise<Buffer> => files.read(path).catch((error) => Promise.reject(misconfigured(messageOf(error))))
   const texts = SECRET_KEYS.flatMap((key) => row[key] ?? [])
@@ -27,14 +30,14 @@ export async function readPlace({ environment = {}, files }: ArchivePorts, dataP
   return filled
 }
 
-/** Servers and their clients quote what they were given. */
+/** Server and client errors may quote credentials. */
 export function withoutSecrets(message: string, { url, accessKey, secretKey, sessionToken, password }: Place): string {
-  // Beside the key `password`, a lone name in the URL is a user name and not a token.
+  // If `password` is set, a lone name in the URL is a user name and not a token.
   const address = password === undefined ? url : url?.replace(/\/\/[^:/@]*@/, '//')
   return redactor([accessKey, secretKey, sessionToken, password, ...secretsOfUrl(address)])(message)
 }
 
-/** Where an archive is, for people. */
+/** A human-readable location, without secrets. */
 export function describePlace({ type, path = '', url, bucket, prefix, region, table = ARCHIVE_DEFAULTS.table }: ArchiveRow): string {
   const server = url === undefined ? `Amazon, ${region}` : maskUrl(url)
   switch (type) {

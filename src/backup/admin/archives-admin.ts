@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about the archives, put together from what each node that keeps records knows of them.
+// Admin routes for archives, aggregated over all nodes that store records.
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,7 +8,7 @@ import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { SnapshotReport } from '../snapshot/snapshots.ts'
 
-/** An archive as one node knows it. Times are ms since 1970. */
+/** One node's view of an archive. Times are epoch milliseconds. */
 export interface ArchiveOfNode {
   readonly name: string
   /** Undefined when logs name the archive and the configuration of the node does not. */
@@ -17,25 +17,25 @@ export interface ArchiveOfNode {
   readonly bytes: number
   readonly records: number
   readonly oldestMs: number | undefined
-  /** Of the logs that the node leads. */
+  /** Unarchived backlog of the logs that the node leads. */
   readonly waitingBytes: number
   readonly waitingSinceMs: number | undefined
   /** Why calls fail. */
   readonly failures: readonly string[]
-  /** Names of packs. */
+  /** Names of missing or corrupt packs. */
   readonly damaged: readonly string[]
   readonly snapshots: SnapshotReport | undefined
 }
 
 export interface ArchivesOfNode {
   list(): Promise<readonly ArchiveOfNode[]>
-  /** Packs what waits in the logs that the node leads, and waits for the other logs. Rejects with notReady when that is not done in time. */
+  /** Packs the backlog of the logs that the node leads, and waits for the other logs. Rejects with notReady on timeout. */
   pack(withinMs: number): Promise<void>
   /** False when another node writes the snapshots. */
   snapshot(): Promise<boolean>
 }
 
-/** Together less than the minute for which clients of the API wait. */
+/** These timeouts add up to less than the one-minute timeout of API clients. */
 const PACK_MS = 25_000
 const SNAPSHOT_MS = 25_000
 const ANSWER_MS = 2_000
@@ -45,15 +45,15 @@ const ARCHIVE = z
   .object({
     name: z.string(),
     type: z.string().optional(),
-    place: z.string().optional().describe('Where it is, without secrets.'),
-    state: z.enum(['ok', 'failing', 'damaged', 'unconfigured']).describe('The worst on any node; `error` says more.'),
+    place: z.string().optional().describe('Location, without secrets.'),
+    state: z.enum(['ok', 'failing', 'damaged', 'unconfigured']).describe('Worst state on any node; `error` has the details.'),
     error: z.string().optional(),
     packs: COUNT,
     bytes: COUNT,
     messages: COUNT,
     oldestAt: TIME.optional().describe('When its oldest message was stored.'),
-    waitingBytes: COUNT.describe('Messages that wait for their pack take at least so many bytes: up to one pack is counted for each log.'),
-    waitingSince: TIME.optional().describe('When the oldest of them was stored.'),
+    waitingBytes: COUNT.describe('Lower bound on the unarchived bytes: at most one pack is counted for each log.'),
+    waitingSince: TIME.optional().describe('When the oldest unarchived message was stored.'),
     snapshotAt: TIME.optional().describe('Time of the last snapshot.'),
     snapshotBytes: COUNT.optional(),
   })
@@ -62,7 +62,7 @@ const LIST = z.object({ data: z.array(ARCHIVE), meta: z.object(MISSING_NODES) })
 
 type Seen = ArchiveOfNode & { readonly node: number }
 
-/** `own`: undefined on a node that keeps no records. */
+/** `local` is undefined on a node that stores no records. */
 export function archiveRoutes(nodes: EveryNode, own: ArchivesOfNode | undefined): readonly ApiRoute[] {
   const part = nodes.share('archives', {
     list: async () => (await own?.list()) ?? [],
@@ -91,13 +91,13 @@ export function archiveRoutes(nodes: EveryNode, own: ArchivesOfNode | undefined)
   }
   const common = { tag: 'Storage', reply: LIST }
   return [
-    route({ ...common, method: 'get', path: '/archives', summary: 'List the archives, as all nodes know them', role: 'viewer' }, list),
+    route({ ...common, method: 'get', path: '/archives', summary: 'List archives with their cluster-wide status', role: 'viewer' }, list),
     route(
       {
         ...common,
         method: 'post',
         path: '/archives/snapshot',
-        summary: 'Pack all messages that wait, and write a snapshot to every archive',
+        summary: 'Archive all pending messages and write a snapshot to every archive',
         role: 'admin',
         failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
       },
@@ -106,7 +106,7 @@ export function archiveRoutes(nodes: EveryNode, own: ArchivesOfNode | undefined)
   ]
 }
 
-/** A rejection with notReady would count as the silence of a node, and its reason would be lost. */
+/** Returns errors as values: a notReady rejection would count as an unreachable node, and its reason would be lost. */
 async function outcomeOf<Result>(work: () => Promise<Result>): Promise<{ readonly result?: Result; readonly problem?: string }> {
   try {
     return { result: await work() }

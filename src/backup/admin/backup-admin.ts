@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that a backup comes by.
+// The admin route that streams a backup.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, fileRoute } from '#contract/http/route'
 import type { Backups } from '../backups.ts'
 
 const AS_IT_IS =
-  'Take what this node has, without asking a majority whether that is all. For what is left of a cluster whose majority is lost.'
+  'Back up the local data without confirming that it is current. Use this after the cluster has lost its quorum.'
 
 export function backupRoutes(backups: Backups): readonly ApiRoute[] {
   return [

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which clusters have written to some archives, the newest sound snapshot of each, and which of the clusters is meant. Only reads.
+// Discovers the clusters that have written to a set of archives, finds the newest valid snapshot of each, and selects the cluster to
+// restore. Never writes.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
@@ -14,14 +15,14 @@ export interface PlacedSnapshot {
   readonly stored: StoredSnapshot
 }
 
-/** Is shown all pairs of one snapshot. */
+/** Visits every key-value pair of one snapshot. */
 export interface SnapshotSurvey {
   take(pair: KvPair): void
   /** Whether the snapshot lists the last packs that another cluster has made. */
   continues(owner: string): Promise<boolean>
 }
 
-/** One of which every byte has been verified. */
+/** A snapshot whose checksums have all been verified. */
 export interface SoundSnapshot<Survey> extends PlacedSnapshot {
   readonly head: BackupHead
   readonly contents: Readonly<Record<string, unknown>>
@@ -30,15 +31,15 @@ export interface SoundSnapshot<Survey> extends PlacedSnapshot {
 
 export interface FoundCluster<Survey> {
   readonly owner: string
-  /** The complete ones in all archives, the newest first. */
+  /** Complete snapshots from all archives, newest first. */
   readonly snapshots: readonly PlacedSnapshot[]
-  /** Undefined when there is none, or all are damaged. */
+  /** Undefined if no snapshot is valid. */
   readonly newest: SoundSnapshot<Survey> | undefined
-  /** What is wrong with those that are newer, a sentence for each. */
+  /** One error message for each newer snapshot that is corrupt. */
   readonly damage: readonly string[]
 }
 
-/** `wanted`: the owner of one cluster; undefined for all. Rejects with notFound when there is none, and as the stores do. */
+/** `wanted` limits the search to one owner. Rejects with notFound if no cluster matches, or with a store's error. */
 export async function findClusters<Survey extends SnapshotSurvey>(
   archives: readonly Place[],
   wanted: string | undefined,
@@ -59,8 +60,8 @@ export async function findClusters<Survey extends SnapshotSurvey>(
 }
 
 /**
- * The one cluster that is left when those are passed over which a restored cluster has succeeded. A cluster that went on beside its restored copy has not been succeeded.
- * Rejects with configInvalid, and a list, when several are left.
+ * Selects the only cluster that no restored cluster has superseded. A cluster that kept running beside its restored copy is not
+ * superseded. Rejects with configInvalid, listing the clusters, if the choice is ambiguous.
  */
 export async function chooseCluster<Survey extends SnapshotSurvey>(
   clusters: readonly FoundCluster<Survey>[],
@@ -79,7 +80,7 @@ export function describeCluster({ owner, snapshots, newest }: FoundCluster<unkno
   return `${owner}: snapshots ${snapshots.length}, newest ${head.createdAt}, sessions ${contents['sessions']}`
 }
 
-/** The pairs of a snapshot. Throws dataDamaged, perhaps after some of them. */
+/** Yields a snapshot's pairs. May throw dataDamaged partway through. */
 export async function* snapshotPairs({ archive, stored }: PlacedSnapshot): AsyncGenerator<readonly KvPair[], void> {
   for await (const { kind, bytes } of readBackup(snapshotChunks(archive.store, stored))) if (kind === 'pairs') yield decodePairs(bytes)
 }
@@ -92,7 +93,7 @@ async function isSucceeded(earlier: FoundCluster<unknown>, clusters: readonly Fo
   return false
 }
 
-/** Those of one archive stay in the order of their numbers; between archives only the time can tell. */
+/** Orders snapshots by sequence number within an archive, and by time across archives. */
 async function completeSnapshots(archives: readonly Place[], owner: string): Promise<readonly PlacedSnapshot[]> {
   const lists: PlacedSnapshot[][] = []
   for (const archive of archives) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes an empty data directory that of a node which has the states of a snapshot, with an empty Raft log behind each.
+// Fills an empty data directory with the state machines of a snapshot, each with an empty Raft log.
 import type { Kv, KvPair } from '#base/port/kv'
 import { beginLogs, FileLogStore, type GroupId, type LogIndex } from '#raft'
 import { fillEmpty, type RestorePorts } from '../restore.ts'
@@ -7,7 +7,7 @@ import { fillEmpty, type RestorePorts } from '../restore.ts'
 export interface RestoredGroup {
   readonly group: GroupId
   readonly applied: LogIndex
-  /** Of its log, below the data path. */
+  /** Directory of the group's log, relative to the data path. */
   readonly directory: string
 }
 
@@ -19,7 +19,7 @@ export interface RestoredStates {
   readonly groups: readonly RestoredGroup[]
 }
 
-/** Rejects with conflict when there is data, and as `pages` throws; then the directory is as before. */
+/** Rejects with conflict if the directory has data, or with the error of `pages`. A failure leaves the directory unchanged. */
 export function restoreStates({ disk, clock }: RestorePorts, { nodeId, open, pages, groups }: RestoredStates): Promise<void> {
   return fillEmpty(disk, async () => {
     const kv = await open()

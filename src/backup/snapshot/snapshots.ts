@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes snapshots to the archives, so that a new cluster can be made from an archive alone. One node of the cluster does it. What the last snapshot is, it learns from the
-// archive, so another node takes over without being told anything (D-951).
+// Writes snapshots to archives, so that a cluster can be rebuilt from an archive alone. One node is the writer. It finds the last
+// snapshot by listing the archive, so failover needs no coordination (D-951).
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,21 +15,20 @@ import type { Census } from '../census.ts'
 import { pairRecords } from '../paced-records.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
 
-/** What a snapshot is made of. */
 export interface SnapshotSource {
   readonly about: Omit<BackupHead, 'createdAt'>
   /** Whether this node is the one that writes snapshots now. */
   isWriter(): boolean
-  /** What the names of the objects of this cluster begin with. */
+  /** This cluster's object name prefix. */
   owner(): Promise<string>
-  /** A number that changes when a log begins a series of packs in the archive; undefined while no log has one there. */
+  /** Changes when a log starts a series in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined
-  /** The metadata and the tables of the logs, with all that was committed before the first page is asked for. */
+  /** The metadata and log tables, including everything committed before the first page is requested. */
   pairs(): AsyncIterable<readonly KvPair[]>
   census(): Census
 }
 
-/** As the node that writes snapshots knows it. */
+/** Snapshot status of an archive, known only on the writer. */
 export interface SnapshotReport {
   readonly last: { readonly createdAtMs: number; readonly bytes: number } | undefined
   /** Why the last attempt has failed. */
@@ -38,13 +37,13 @@ export interface SnapshotReport {
 
 type SnapshotPorts = Pick<Ports, 'clock' | 'random' | 'logger' | 'crash'>
 
-/** Of one archive, since this node became the writer. */
+/** State of one archive since this node became the writer. */
 interface Progress {
   /** Undefined until the archive has been listed. */
   known: { readonly last: StoredSnapshot | undefined } | undefined
-  /** The series that the last snapshot of this node has. */
+  /** The series mark at this node's last snapshot. */
   mark: number | undefined
-  /** Time that has to pass after a snapshot before new series bring about the next one. */
+  /** Minimum time after a snapshot before a new series triggers another. */
   gapMs: number
   failure: { readonly reason: string; readonly count: number; readonly retryMs: number } | undefined
 }
@@ -52,7 +51,7 @@ interface Progress {
 export const SNAPSHOTS_KEPT = 3
 const LOOK_MS = 1_000
 const GAP_MS_MIN = 60_000
-/** New series may keep the node busy with snapshots for one part in so many of its time. */
+/** Snapshots triggered by new series are spaced by this multiple of their duration. */
 const GAP_OF_DURATION = 20
 const RETRY_BACKOFF = { initialMs: 2_000, maxMs: 300_000 }
 
@@ -63,7 +62,7 @@ export class Snapshots implements Component {
   readonly #source: SnapshotSource
   readonly #rounds: Rounds
   readonly #progress = new Map<string, Progress>()
-  /** By archive: one that is slow holds up no other. None of these rejects. */
+  /** In-flight work by archive, so a slow archive blocks no other. The promises never reject. */
   readonly #work = new Map<string, Promise<void>>()
   #isStopping = false
 
@@ -83,7 +82,7 @@ export class Snapshots implements Component {
     if (!this.#rounds.isRunning && !this.#isStopping && this.#archives.all().length > 0) this.#rounds.start()
   }
 
-  /** Does not wait for an archive that is slow: a snapshot that is broken off is removed with the next one. */
+  /** Does not wait for a slow archive: the next snapshot removes an interrupted one. */
   async stop(): Promise<void> {
     this.#isStopping = true
     this.#rounds.stop()
@@ -130,7 +129,7 @@ export class Snapshots implements Component {
     }
   }
 
-  /** Packs of a series that no snapshot knows may be of a log that no snapshot knows either, so a new series is soon followed by a snapshot. */
+  /** A new series triggers an early snapshot, because its packs may belong to a log that no snapshot lists yet. */
   #isDue({ snapshotIntervalMs }: Archive, progress: Progress, mark: number): boolean {
     const last = progress.known?.last
     if (last === undefined || progress.failure !== undefined) return true
@@ -144,14 +143,14 @@ export class Snapshots implements Component {
     return progress
   }
 
-  /** Never rejects: `progress` tells of a failure. */
+  /** Never rejects; records failures in `progress`. */
   #attempt({ name }: Archive, progress: Progress, step: () => Promise<unknown>): Promise<void> {
     const { clock, logger, crash } = this.#ports
     const failed = (error: Error): void => {
       const count = (progress.failure?.count ?? 0) + 1
       const retryMs = clock.monotonic() + backoffMs(RETRY_BACKOFF, count - 1)
       progress.failure = { reason: error.message, count, retryMs }
-      // The store may be closed under a snapshot by then.
+      // Shutdown may close the store during a snapshot.
       if (this.#isStopping) return
       if (!isPlatformError(error)) crash(error)
       else if (count === 1) logger.log('warn', 'no snapshot could be written; trying again', { archive: name, reason: error.message })
@@ -177,7 +176,7 @@ export class Snapshots implements Component {
     const begunMs = clock.monotonic()
     const mark = this.#source.seriesMark(archive.name)
     const earlier = await this.#list(archive, progress)
-    // First, so that attempts which fail again and again do not fill the archive.
+    // Clean up first, so that repeated failures do not fill the archive.
     for (const snapshot of earlier) if (!snapshot.isComplete) await removeSnapshot(store, snapshot)
     const name = {
       owner: await this.#source.owner(),
@@ -193,7 +192,7 @@ export class Snapshots implements Component {
     await this.#removeOld(archive, earlier)
   }
 
-  /** A failure here is no reason for another snapshot: the next one removes what is left. */
+  /** A failure is not retried: the next snapshot removes the leftovers. */
   async #removeOld({ name, store }: Archive, earlier: readonly StoredSnapshot[]): Promise<void> {
     try {
       for (const snapshot of earlier.filter(({ isComplete }) => isComplete).slice(SNAPSHOTS_KEPT - 1)) await removeSnapshot(store, snapshot)

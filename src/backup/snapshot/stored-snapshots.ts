@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Snapshots as objects of an archive. The bytes of one are those of a backup without files (backup-format.ts), cut into parts.
+// Stores snapshots as archive objects. A snapshot is a backup without files (backup-format.ts), split into parts.
 //
 //   name := owner '/snapshots/' number '-' time '-' stamp '/' part ('.part' | '.end')
 //
-// `number` is above that of all snapshots which its writer saw, so the order does not rest on clocks. `time` is ms since 1970. `stamp` is drawn, so two writers never share a
-// name. Parts count from 0; the last one is called '.end' and is written last.
+// `number` exceeds that of every snapshot the writer saw, so ordering does not depend on clocks. `time` is in epoch milliseconds.
+// `stamp` is random, so two writers never share a name. Parts count from 0; the '.end' part is written last.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { objectsBelow } from '#contract/client/pack-listing'
@@ -21,11 +21,11 @@ export interface SnapshotName {
 export interface StoredSnapshot extends SnapshotName {
   /** In order. */
   readonly parts: readonly StoredObject[]
-  /** Its end is there, and all parts before it. */
+  /** The final part and all earlier parts exist. */
   readonly isComplete: boolean
 }
 
-/** A part is put when it has so many bytes; it may have a record more. */
+/** Target size of a part, exceeded by at most one record. */
 export const PART_BYTES = 4 * 1024 * 1024
 const NAME = /^(.+\/snapshots\/(\d{10})-(\d{13})-([0-9a-f]+))\/\d{6}\.(?:part|end)$/
 
@@ -63,7 +63,7 @@ export async function listOwners(store: PackStore): Promise<readonly string[]> {
     for (const { name } of page) {
       const [, owner] = /^([^/]+)\/(?:logs|snapshots)\//.exec(name) ?? []
       if (owner !== undefined) owners.add(owner)
-      // 'z' comes after all that a cluster writes.
+      // Skips the cluster's remaining objects, which all sort before 'z'.
       after = owner === undefined ? name : `${owner}/z`
     }
     page = await store.list('', after)
@@ -71,7 +71,7 @@ export async function listOwners(store: PackStore): Promise<readonly string[]> {
   return [...owners]
 }
 
-/** Rejects as `chunks` and the store do; then some parts may be there. */
+/** A failure of `chunks` or the store may leave some parts behind. */
 export async function putSnapshot(store: PackStore, name: SnapshotName, chunks: AsyncIterable<Buffer>): Promise<StoredSnapshot> {
   const parts: StoredObject[] = []
   let held: Buffer[] = []
@@ -92,7 +92,7 @@ export async function putSnapshot(store: PackStore, name: SnapshotName, chunks: 
   return { ...name, parts, isComplete: true }
 }
 
-/** The bytes of a snapshot, not verified. Throws dataDamaged for a part that is gone, and as the store does. */
+/** Yields unverified bytes. Throws dataDamaged for a missing part, or the store's error. */
 export async function* snapshotChunks(store: PackStore, { parts }: StoredSnapshot): AsyncGenerator<Buffer, void> {
   for (const { name, bytes } of parts) {
     try {
@@ -104,7 +104,7 @@ export async function* snapshotChunks(store: PackStore, { parts }: StoredSnapsho
   }
 }
 
-/** The end goes first, so that what a failure leaves is never taken for complete. */
+/** Deletes the final part first, so that a partly deleted snapshot never appears complete. */
 export async function removeSnapshot(store: PackStore, { parts }: StoredSnapshot): Promise<void> {
   const names = parts.map(({ name }) => name)
   await store.remove(names.slice(-1))

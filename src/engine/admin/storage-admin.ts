@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about the logs as each node has them, and damage in them.
+// Admin routes that list log replicas and remove corrupt ranges.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, COUNT_GIVEN, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 
-/** What is shown of a log. */
 interface LogReport {
   readonly log: number
   readonly type: 'segment' | 'rocksdb' | 'memory'
@@ -30,19 +29,19 @@ const RANGE = z.object({ from: z.number().int(), to: z.number().int() })
 
 const LOG = z
   .object({
-    node: z.number().int().describe('Node whose copy of the log this is.'),
+    node: z.number().int().describe('Node that holds this replica.'),
     log: z.number().int(),
     storage: z.enum(['segment', 'rocksdb', 'memory']),
     model: z.enum(['shared', 'independent']),
     topic: z.string().optional().describe('The topic that the log belongs to.'),
-    partition: z.number().int().optional().describe('Of a topic that has partitions: which of them the log is.'),
+    partition: z.number().int().optional().describe('Partition index, if the topic is partitioned.'),
     firstOffset: z.number().int(),
     endOffset: z.number().int(),
     bytes: z.number().int(),
     topics: z.number().int(),
     unreleased: z.number().int().describe('QoS 2 messages whose packet id is not released yet.'),
     damaged: z.array(RANGE),
-    blocked: z.array(z.string()).describe('Readers that wait for damage to be restored or removed.'),
+    blocked: z.array(z.string()).describe('Readers blocked until a corrupt range is restored or removed.'),
   })
   .meta({ id: 'Log' })
 
@@ -71,26 +70,26 @@ export function storageRoutes(nodes: EveryNode, storage: Storage): readonly ApiR
   ]
 }
 
-/** `soundOn`: the nodes whose copy of a log has these messages. */
+/** `soundOn` returns the nodes that have an intact copy of a range. */
 const damageRoute = (storage: Storage, soundOn: (log: number, from: number, to: number) => Promise<number[]>): ApiRoute =>
   route(
     {
       method: 'delete',
       path: '/logs/{log}/damaged',
       tag: 'Storage',
-      summary: 'Give up damaged messages, so that those who wait for them go on',
+      summary: 'Discard corrupt messages to unblock their readers',
       role: 'admin',
       isOfOneNode: true,
       params: z.object({ log: COUNT_GIVEN }),
       query: z.object({ from: COUNT_GIVEN, to: COUNT_GIVEN }),
       reply: z.object({
         lost: z.number().int().describe('Messages that this node has lost, as far as it is known.'),
-        soundOn: z.array(z.number().int()).describe('Other nodes that still have them: to replace this node loses nothing.'),
+        soundOn: z.array(z.number().int()).describe('Other nodes with an intact copy. If there are any, replacing this node loses nothing.'),
       }),
       failures: [ERROR_CODES.notFound],
     },
     async ({ params: { log }, query: { from, to } }) => {
-      // Asked before, as this node has none of them afterwards, and no damage either.
+      // Query first: after the removal this node reports no corruption and would appear intact.
       const sound = await soundOn(log, from, to)
       return { lost: await storage.removeDamaged(log, from, to), soundOn: sound }
     },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about the topics of stored messages, and the logs that hold them.
+// Admin routes that list, measure and delete stored topics.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,8 +13,8 @@ const TOPIC = z
     storage: z.enum(['segment', 'rocksdb', 'memory']),
     model: z.enum(['shared', 'independent']),
     log: z.number().int(),
-    partition: z.number().int().optional().describe('Of a topic that has partitions: which of them the log is.'),
-    lastOffset: z.number().int().describe('No message of the topic lies after it.'),
+    partition: z.number().int().optional().describe('Partition index, if the topic is partitioned.'),
+    lastOffset: z.number().int().describe('Upper bound on the offset of the last message.'),
   })
   .meta({ id: 'Topic' })
 
@@ -22,10 +22,10 @@ const MEASURED_TOPIC = TOPIC.extend({
   stored: z
     .object({
       messages: z.number().int(),
-      bytes: z.number().int().describe('With their properties, before compression.'),
-      isMore: z.boolean().describe('There is more than this: too much to count, or damaged.'),
+      bytes: z.number().int().describe('Including properties, before compression.'),
+      isMore: z.boolean().describe('The counts are lower bounds: the topic is too large to scan, or partly corrupt.'),
     })
-    .describe('As of now. Messages go out of it by retention, not when they are delivered.'),
+    .describe('Current size. Retention removes messages; delivery does not.'),
 }).meta({ id: 'MeasuredTopic' })
 
 export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
@@ -54,7 +54,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
         ...common,
         method: 'get',
         path: '/topics/{topic}',
-        summary: 'Show where the messages of a topic are, and how many',
+        summary: 'Show the location and size of a topic',
         role: 'viewer',
         reply: z.object({ data: z.array(MEASURED_TOPIC).describe('One for each log: a topic that was moved is in several.') }),
       },
@@ -69,7 +69,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
         ...common,
         method: 'delete',
         path: '/topics/{topic}',
-        summary: 'Delete all stored messages of a topic, but for those in partitions',
+        summary: 'Delete all stored messages of a topic, except those in partitions',
         role: 'operator',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
@@ -81,7 +81,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
 }
 
 const noMessages = (topic: string): PlatformError =>
-  new PlatformError(ERROR_CODES.notFound, `no messages of '${topic}' are stored; those of QoS 0 pass without being kept`)
+  new PlatformError(ERROR_CODES.notFound, `no messages of '${topic}' are stored; QoS 0 messages are delivered without being stored`)
 
 const shownOf = ({ topic, log, lastOffset }: StoredTopic): z.input<typeof TOPIC> => ({
   topic,

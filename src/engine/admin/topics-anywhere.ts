@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics of stored messages at a node that keeps none: another node is asked. So it is for what there is of a topic, at a node that does not have all of its records.
+// A topic directory that works on every node. Broker nodes forward all queries to a node that stores records; partial replicas forward
+// size queries.
 import { isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 
-/** Going through the index of a large topic takes a while. */
+/** Scanning the index of a large topic is slow. */
 const ANSWER_MS = 10_000
 
 type TopicQuestions = {
   readonly [Name in keyof TopicDirectory]: TopicDirectory[Name]
 }
 
-/** `local`: the topics of this node. `keepers`: the other nodes that have theirs. */
+/** `storageNodes` returns the other nodes that store records. */
 export function topicsAnywhere(nodes: EveryNode, local: TopicDirectory, keepers: () => readonly number[]): TopicDirectory {
   const part: PartOfNodes<TopicQuestions> = nodes.share('topics', {
     topicPage: (after, limit, filter) => local.topicPage(after, limit, filter),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way to the archives for all that the engine does with them. It knows what fails: that is what operators are warned of.
+// Wraps every engine call to an archive, and tracks failures and corrupt packs for operator warnings.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -10,21 +10,21 @@ import type { Pack } from '../log/archived/pack.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { PlacedPack } from './pack/pack-reads.ts'
 
-/** Nobody may try again what has failed, so a failure is forgotten after a while. */
+/** Failures expire, because the failed operation might never be retried. */
 const REMEMBERED_MS: Readonly<Record<ArchiveWork, number>> = { writing: 300_000, reading: 60_000, deleting: 300_000 }
-/** A read may be served by the cache, so it tells of the archive only when no other has failed for so long. */
+/** A read may be a cache hit, so success clears a failure only after this long without failed reads. */
 const READS_SOUND_MS = 5_000
 const DAMAGED_MAX = 1000
 const DAMAGED_SHOWN = 10
 
-/** A backend may refuse one kind of work and do the others. */
+/** Failures are tracked per operation, because a backend may refuse only one kind. */
 export type ArchiveWork = 'writing' | 'reading' | 'deleting'
 
 export interface ArchiveFailure {
   readonly archive: string
   readonly work: ArchiveWork
   readonly reason: string
-  /** Ms since 1970. */
+  /** Epoch milliseconds. */
   readonly sinceMs: number
   readonly lastMs: number
 }
@@ -32,13 +32,13 @@ export interface ArchiveFailure {
 export interface DamagedPack {
   readonly log: LogId
   readonly series: Series
-  /** Of the series, when it was found: with another one the pack may have been dropped. */
+  /** Revision of the series at detection. A later revision may have dropped the pack. */
   readonly revision: number
   readonly pack: Pack
   readonly reason: string
 }
 
-/** A series as the leader of its log has it now; undefined when it is gone. Rejects with notReady. */
+/** Reads the leader's current state of a series; undefined if it was removed. Rejects with notReady. */
 export type LatestSeries = (log: LogId, id: number) => Promise<Series | undefined>
 
 export class ArchiveAccess {
@@ -73,7 +73,7 @@ export class ArchiveAccess {
     return [...this.#damaged.values()]
   }
 
-  /** Rejects with notReady when the archive fails, and with what `call` says of a single object: notFound or dataDamaged. */
+  /** Rejects with notReady if the archive fails. Errors about a single object (notFound, dataDamaged) pass through. */
   async use<Result>(name: string, work: ArchiveWork, call: (archive: Archive) => Promise<Result>): Promise<Result> {
     const key = `${work} ${name}`
     try {

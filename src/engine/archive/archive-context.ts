@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the parts that look after archives have in common.
+// Dependencies shared by the archiving components.
 import type { Ports } from '#base/port/ports'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
@@ -20,9 +20,9 @@ export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 
   readonly access: ArchiveAccess
   readonly packs: PackReads
   readonly logs: ArchivedLogs
-  /** In force now. Another object whenever the settings have changed. */
+  /** The current plan. Its identity changes whenever the settings change. */
   readonly plan: () => ArchivePlan
-  /** What the names of this cluster's objects begin with. Rejects while the metadata can't be asked. */
+  /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
   readonly owner: () => Promise<string>
   readonly isStopping: () => boolean
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the names of a cluster's objects in archives begin with. Whoever needs it first draws it; the metadata keeps it, and a restore leaves it behind.
+// A cluster's object name prefix in archives. It is generated on first use and stored in the metadata. A restored cluster gets a new
+// one.
 import type { Random } from '#base/port/random'
 import type { KvClient } from '#contract/client/kv-client'
 
@@ -18,7 +19,7 @@ export class ArchiveOwner {
     this.#clusterName = clusterName
   }
 
-  /** Rejects as the metadata does. */
+  /** Rejects while the meta service is unavailable. */
   async get(): Promise<string> {
     while (this.#name === undefined) {
       const { item } = await this.#kv.get(KEY)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the settings of topics say about archives: which topics go where, and how long they are kept here and there.
+// Derives from the topic settings which topics go to which archive, and their local and archive retention.
 
 import { FilterList } from '#base/collection/filter-list'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
@@ -8,11 +8,11 @@ import { Selection, type SelectionRule } from '../log/archived/selection.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** With more pairs of tables than this, nobody looks which of them have topics in common. */
+/** Overlap checks are skipped above this number of table pairs. */
 const PAIRS_MAX = 100_000
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 
-/** Of a `[[topic]]` table; durations in ms. */
+/** Archive settings of a `[[topic]]` table. Durations are in milliseconds. */
 export interface TopicArchiving {
   readonly filter: string
   readonly archive?: string | undefined
@@ -21,7 +21,7 @@ export interface TopicArchiving {
 }
 
 export class ArchivePlan {
-  /** The ages at which local copies of archived topics go, each once: when an archive has them, and when they have expired. */
+  /** The distinct ages at which local copies are removed, by `keep_local` or by expiry. */
   readonly localAgesMs: readonly number[]
   /** No archived record expires before this age. */
   readonly shortestAgeMs: number
@@ -31,7 +31,7 @@ export class ArchivePlan {
   /** By archive. */
   readonly #shortestLocalAgesMs = new Map<string, number>()
 
-  /** Of several tables that match a topic, the first decides alone. */
+  /** Only the first table that matches a topic applies. */
   constructor(tables: readonly TopicArchiving[], archives: Archives) {
     this.#archives = archives
     this.#tables = new FilterList(tables)
@@ -54,14 +54,14 @@ export class ArchivePlan {
     return this.#ofStripes.size === 0
   }
 
-  /** By archive. `topic`: of a log that has only this one. */
+  /** Selections by archive. Pass `topic` for a dedicated log. */
   selections(topic: string | undefined): ReadonlyMap<string, Selection> {
     if (topic === undefined) return this.#ofStripes
     const archive = this.#tables.first(topic)?.archive
     return archive === undefined ? NO_SELECTIONS : new Map([[archive, new Selection([{ filter: topic, isTaken: true }])]])
   }
 
-  /** Which local records of a topic go at one of `localAgesMs`. */
+  /** Which local records of a topic are removed at `ageMs`, one of `localAgesMs`. */
   goneAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
     const table = this.#tables.first(topic)
     if (table?.archive === undefined) return 'none'
@@ -78,7 +78,7 @@ export class ArchivePlan {
     return table === undefined ? NEVER : this.#maxAgeOf(table)
   }
 
-  /** The age at which no topic of a selection is wanted any more. A topic of which the settings say nothing has the limit of the archive. */
+  /** The age at which every topic of a selection has expired. Topics without settings use the archive's limit. */
   longestAgeMs(selection: Selection, archive: string): number {
     const { filters } = selection
     const ofArchive = this.#archives.get(archive)?.maxAgeMs ?? NEVER
@@ -108,7 +108,7 @@ export class ArchivePlan {
   }
 }
 
-/** Only the tables that matter are in it, so that a change of another one does not begin a new series. */
+/** Includes only the relevant tables, so that changing an unrelated table does not start a new series. */
 function selectionOf(tables: readonly TopicArchiving[], archive: string): Selection {
   const rules = tables.map((table): SelectionRule => ({ filter: table.filter, isTaken: table.archive === archive }))
   const taken = rules.flatMap(({ filter, isTaken }, at) => (isTaken ? [{ at, levels: filterLevels(filter) }] : []))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What operators see of the archives, as one node knows them.
+// One node's archive status and metrics.
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
 import { PackList } from '../log/archived/pack-list.ts'
@@ -10,15 +10,15 @@ import type { Packing } from './write/packing.ts'
 
 export interface ArchiveReport {
   readonly name: string
-  /** False when logs or topics name it, and the configuration of this node does not. */
+  /** False if logs or topics name an archive that this node's configuration lacks. */
   readonly isConfigured: boolean
-  /** Of all logs: every node that keeps records has the same figures. */
+  /** Totals over all logs, the same on every node that stores records. */
   readonly packs: number
   readonly bytes: number
   readonly records: number
-  /** Append time of the oldest record that waits for its pack in a log that this node leads, ms since 1970. */
+  /** Append time of the oldest unarchived record in the logs that this node leads. */
   readonly waitingSinceMs: number | undefined
-  /** Of the records that wait there, up to one pack for each log. */
+  /** Unarchived bytes in those logs, counting at most one pack per log. */
   readonly waitingBytes: number
   readonly failures: readonly ArchiveFailure[]
   /** Names of the packs that this node has found missing or damaged. */
@@ -52,7 +52,7 @@ export function reportArchives(
   })
 }
 
-/** Costs a look into the store for each series that has packs. */
+/** Append time of an archive's oldest record. Costs one store lookup per non-empty series. */
 export async function oldestIn({ kv, logs }: ArchiveContext, name: string): Promise<number | undefined> {
   let oldestMs: number | undefined
   for (const { machine } of logs.all)
@@ -64,7 +64,7 @@ export async function oldestIn({ kv, logs }: ArchiveContext, name: string): Prom
   return oldestMs
 }
 
-/** Since the start of the node. */
+/** Totals since the node started. */
 export interface ArchiveCounts {
   readonly written: { readonly packs: number; readonly bytes: number }
   readonly deleted: () => number
@@ -74,12 +74,12 @@ export interface ArchiveCounts {
 export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: () => readonly ArchiveReport[], counts: ArchiveCounts): void {
   const each = (name: string, help: string, of: (archive: ArchiveReport) => number): void =>
     metrics.gauges?.(name, help, ['archive'], () => report().map((one) => ({ labels: { archive: one.name }, value: of(one) })))
-  each('robustmq_archive_packs', 'Packs that the logs have in an archive.', ({ packs }) => packs)
-  each('robustmq_archive_bytes', 'Bytes of the packs that the logs have in an archive.', ({ bytes }) => bytes)
+  each('robustmq_archive_packs', 'Packs stored in an archive.', ({ packs }) => packs)
+  each('robustmq_archive_bytes', 'Bytes of packs stored in an archive.', ({ bytes }) => bytes)
   each('robustmq_archive_failing', 'Whether calls to an archive fail on this node.', ({ failures }) => Number(failures.length > 0))
   each(
     'robustmq_archive_waiting_seconds',
-    'Age of the oldest message that waits for its pack in a log led by this node.',
+    'Age of the oldest unarchived message in a log led by this node.',
     ({ waitingSinceMs }) => (waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000),
   )
   metrics.gauge('robustmq_archive_damaged_packs', 'Packs that this node has found missing or damaged.', () =>

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// All that a node which keeps records does with archives. Each kind of work goes on by itself in each archive, so a backend that hangs holds up nothing else.
+// Coordinates archiving on a node that stores records. Jobs run independently per kind and archive, so a hung backend blocks nothing
+// else.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -31,30 +32,27 @@ import { SeriesKeeper } from './write/series-keeper.ts'
 import { Sweeper } from './write/sweeper.ts'
 
 const ROUND_MS = 500
-/** Work that has failed rests for so long. */
 const REST_MS = 3_000
 const PACKED_POLL_MS = 100
 const HOLDING = 'the disk of a node is nearly full, and an archive is behind: publishers wait until it has caught up'
 
-/** What an engine is given so that it can use archives. */
 export interface ArchiveOptions {
   readonly archives: Archives
-  /** Ends the calls to archives that are under way, for a node that stops. */
+  /** Aborts in-flight archive calls at shutdown. */
   readonly close: () => Promise<void>
-  /** Of the metadata. */
+  /** The meta service's key-value store. */
   readonly kv: Pick<KvClient, 'get' | 'compareAndSet'>
   readonly clusterName: string
   readonly random: Random
-  /** Whether all members of the cluster know the entries about archives. */
+  /** Whether every cluster member's version supports archive entries. */
   readonly areKnown: () => boolean
-  /** One that refuses when it is full, and does not wait. */
+  /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
-  /** Nodes of the cluster whose disks are nearly full; absent for a node without others. */
+  /** Nodes whose disks are nearly full. Absent on a standalone node. */
   readonly fullNodes?: () => readonly NodeId[]
 }
 
-/** What the engine lends it. */
 export interface ArchivingServices {
   readonly logs: ArchivedLogs
   readonly unpacker: Unpacker
@@ -65,7 +63,7 @@ export interface ArchivingServices {
   readonly goneLogs: () => Promise<(log: LogId) => boolean>
   /** Resolves when this node has all that was committed to the catalogue and to the log. Rejects with notReady. */
   readonly catchUp: (log: LogId) => Promise<void>
-  /** Local records from there on could not be read. */
+  /** Reports that local records starting at `position` are unreadable. */
   readonly onDamage: (log: LogId, position: Position) => void
 }
 
@@ -82,7 +80,7 @@ export class Archiving {
   readonly #keeper: SeriesKeeper
   readonly #packing: Packing
   readonly #copies: LocalCopies
-  /** By what it is for: work that is under way, or rests after a failure. */
+  /** In-flight jobs by name. */
   readonly #jobs = new Map<string, Promise<void>>()
   readonly #restsUntilMs = new Map<string, number>()
   #plan: ArchivePlan
@@ -133,7 +131,7 @@ export class Archiving {
     await Promise.all([this.#packing.ended(), ...this.#jobs.values()])
   }
 
-  /** From the call on, no record goes that these tables send to an archive. */
+  /** Takes effect at once: records that these tables select are held until they are archived. */
   setTopics(tables: readonly TopicArchiving[]): void {
     this.#plan = new ArchivePlan(tables, this.#options.archives)
     this.#holdAll()
@@ -145,7 +143,7 @@ export class Archiving {
     return stored !== undefined && (archive.series.length > 0 || archive.wanted.size > 0)
   }
 
-  /** What the names of this cluster's objects begin with. Rejects while the metadata can't be asked. */
+  /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
   owner(): Promise<string> {
     return this.#context.owner()
   }
@@ -159,7 +157,7 @@ export class Archiving {
     return oldestIn(this.#context, archive)
   }
 
-  /** A number that changes when a log begins or forgets a series in the archive; undefined while no log has one there. */
+  /** A hash that changes when a log adds or removes a series in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined {
     let mark: number | undefined
     for (const { machine } of this.#context.logs.all)
@@ -184,8 +182,8 @@ export class Archiving {
   }
 
   /**
-   * Resolves when all that the logs have now is packed. Those that are led here are packed without waiting for more, so it is to be called on all nodes at once: then a change of
-   * leaders leaves nothing out. Rejects with notReady when that is not done within `patienceMs`; it goes on then.
+   * Resolves when every current record is archived. Only locally led logs are flushed, so call this on all nodes at once to cover
+   * leader changes. Rejects with notReady after `timeoutMs`; packing then continues.
    */
   async packNow(patienceMs: number): Promise<void> {
     const { clock, logs } = this.#context
@@ -201,7 +199,10 @@ export class Archiving {
     }
   }
 
-  /** The disk lacks so many bytes although all has gone that nobody needs. Resolves with whether records that wait for an archive take as many: then no other is given up. */
+  /**
+   * Flushes the backlog and drops the cache when the disk is still `missingBytes` short after purging unneeded records. Resolves with
+   * true if archiving the backlog will free enough, so that no needed record has to be dropped.
+   */
   async relieve(missingBytes: number): Promise<boolean> {
     const held = this.#context.logs.all.filter(({ machine }) => this.concerns(machine))
     if (held.length === 0) return false
@@ -211,13 +212,13 @@ export class Archiving {
     return await holdsBytes(machines, missingBytes)
   }
 
-  /** The first part of a round of retention. */
+  /** Evicts local copies, as the first step of a retention round. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     for (const { machine } of this.#context.logs.all)
       if (!stopped() && !machine.isAbandoned) await this.#copies.thin(machine, nowMs, stopped)
   }
 
-  /** The records that a removed topic has in packs are not read any more. False when it can have none. */
+  /** Hides the archived records of a deleted topic. False if the topic can have none. */
   async removeTopic(stripe: Stripe, topic: string): Promise<boolean> {
     const { machine } = stripe
     if (!machine.archive.takes(topic)) return false
@@ -228,17 +229,20 @@ export class Archiving {
     return (machine.end > end && (await hide())) || isHidden
   }
 
-  /** Before retention and the keeper of room are told of a new log. */
+  /** Must be called before retention or the disk space manager sees the log. */
   onLogOpened(stripe: Stripe): void {
     this.#keeper.hold(stripe)
   }
 
-  /** A log has been removed with all that it lists. */
+  /** Schedules deletion of the removed log's packs. */
   onLogRemoved({ archive }: StripeMachine): void {
     if (archive.series.length > 0) this.#sweeper.listSoon()
   }
 
-  /** Gives up the packs with positions in [from, to) that this node has found missing or damaged, for all nodes. Resolves with the number of their records. */
+  /**
+   * Drops, cluster-wide, the packs overlapping [from, to) that this node found missing or corrupt. Resolves with the number of records
+   * lost.
+   */
   async removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
     const { access, logs } = this.#context
     const stripe = logs.get(log)
@@ -273,7 +277,7 @@ export class Archiving {
     if (concerned.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
   }
 
-  /** A pack that is missing holds up its own log only. */
+  /** A missing pack blocks only its own log. */
   async #confirm(archive: string, stripes: readonly Stripe[]): Promise<void> {
     let damage: PlatformError | undefined
     for (const { machine } of stripes)
@@ -289,7 +293,7 @@ export class Archiving {
     if (damage !== undefined) throw damage
   }
 
-  /** Unless the same is under way, or rests. */
+  /** Starts a job unless it is already running or waiting for a retry. */
   #begin(name: string, work: () => Promise<void>): void {
     const { clock, logger, crash } = this.#ports
     if (this.#jobs.has(name) || clock.monotonic() < (this.#restsUntilMs.get(name) ?? 0)) return
@@ -297,7 +301,7 @@ export class Archiving {
     const job = work().catch((error: unknown) => {
       if (!isPlatformError(error)) return crash(error as Error)
       this.#restsUntilMs.set(name, clock.monotonic() + REST_MS)
-      logger.log('debug', 'work on an archive waits', { work: name, reason: error.message })
+      logger.log('debug', 'archive job failed; will retry', { work: name, reason: error.message })
     })
     this.#jobs.set(name, job)
     void job.then(() => this.#jobs.delete(name))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The local copies of archived records. Each replica lets go of its own, and only after it has found their packs in the archive itself: a directory that the nodes do not share,
-// or a backend that has lost an object, then costs room and not messages (D-904).
+// Evicts local copies of archived records. A replica evicts only after it has found the packs in the archive itself, so an unshared
+// directory or a lost object costs disk space instead of messages (D-904).
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -18,7 +18,7 @@ import type { ArchivePlan } from './archive-plan.ts'
 const CHUNKS_STEP = 64
 const PACKS_AT_ONCE = 4
 
-/** How far a log has been thinned, by these settings and series, since its records were last replaced. */
+/** Eviction progress of a log. Valid until the plan or the series change, or a snapshot replaces the records. */
 interface Thinning {
   readonly plan: ArchivePlan
   readonly series: readonly Series[]
@@ -37,7 +37,7 @@ export class LocalCopies {
     this.#metricsOf = metricsOf
   }
 
-  /** Looks for the packs of a series that this replica has not seen yet. Rejects with notReady or dataDamaged. */
+  /** Verifies that the packs this replica has not yet confirmed are in the archive. Rejects with notReady or dataDamaged. */
   async confirm(machine: StripeMachine, series: Series): Promise<void> {
     const { kv, access, packs, isStopping } = this.#context
     const list = new PackList(kv, machine)
@@ -55,7 +55,7 @@ export class LocalCopies {
     }
   }
 
-  /** Removes the copies that are older than their topics keep them. Part of a round of retention. */
+  /** Removes copies past their topic's local retention. Part of a retention round. */
   async thin(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
     const plan = this.#context.plan()
     if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
@@ -87,7 +87,7 @@ export class LocalCopies {
       const name = dictionary.byId(id)?.name
       if (name === undefined) return false
       if (!gone.has(id)) gone.set(id, plan.goneAt(name, ageMs))
-      // A series is forgotten when its last pack has expired, and a replica that was late may still have copies of it.
+      // A series is removed when its last pack expires, but a lagging replica may still have copies of its records.
       if (gone.get(id) !== 'archived') return gone.get(id) === 'all'
       return archive.has(name, beginnings.get(chunk)?.get(name) ?? chunk.base, chunk.end)
     }
@@ -97,7 +97,10 @@ export class LocalCopies {
   }
 }
 
-/** Of the chunks inside which a series begins, where the first record of each topic is. A series begins with a chunk of its leader, and other replicas cut theirs elsewhere. */
+/**
+ * Finds each topic's first position in the chunks that straddle the start of a series. A series starts at a chunk boundary of the
+ * leader, and other replicas have different boundaries.
+ */
 async function beginningsIn(machine: StripeMachine, chunks: readonly Chunk[]): Promise<ReadonlyMap<Chunk, ReadonlyMap<string, Position>>> {
   const { records } = must(machine.stored, 'a log with archives is stored')
   const beginnings = new Map<Chunk, ReadonlyMap<string, Position>>()
@@ -106,7 +109,7 @@ async function beginningsIn(machine: StripeMachine, chunks: readonly Chunk[]): P
     if (!machine.archive.series.some(({ from }) => chunk.base < from && from < chunk.end)) continue
     const byTopic = new Map<string, Position>()
     const sets = await records.ofChunks([chunk], new Set(chunk.topicIds)).catch((error: unknown) => {
-      // The scrubber reports damage; these copies stay.
+      // The scrubber reports the corruption; these copies stay.
       if (isPlatformError(error, ERROR_CODES.dataDamaged)) return []
       throw error
     })
@@ -122,7 +125,7 @@ async function beginningsIn(machine: StripeMachine, chunks: readonly Chunk[]): P
   return beginnings
 }
 
-/** Whether these logs keep at least so many bytes on the disk because an archive may still have to get them. */
+/** Whether the logs hold at least `bytes` on disk for pending archiving. */
 export async function holdsBytes(machines: readonly StripeMachine[], bytes: number): Promise<boolean> {
   let left = bytes
   for (const machine of machines) {

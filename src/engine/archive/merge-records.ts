@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts records that were read in several places into the order of the log, each once.
+// Merges records from several sources into log order, without duplicates.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -10,11 +10,11 @@ export type LeftOut = (batch: RecordBatch) => readonly Position[] | undefined
 
 export interface Merged {
   readonly batches: readonly RecordBatch[]
-  /** Positions of the records that were left out. */
+  /** Number of positions excluded. */
   readonly leftOut: number
 }
 
-/** One place, standing at a record. */
+/** A cursor over one input. */
 class Source {
   readonly cursor = new RecordCursor()
   /** Undefined at the end. */
@@ -48,13 +48,13 @@ class Source {
   }
 }
 
-/** The records before `to`. Each list of batches ascends; there are few lists. Records keep the append times of their batches. */
+/** Merges the records before `to`, preserving append times. Expects a few lists, each in ascending order. */
 export function mergeRecords(lists: readonly (readonly RecordBatch[])[], to: Position, leftOut: LeftOut): Merged {
   const sources = lists.map((batches) => new Source(batches, leftOut))
   const builder = new RecordBatchBuilder()
   const batches: RecordBatch[] = []
   let count = 0
-  /** The batch that the records in the builder are of. */
+  /** Source batch of the records in the builder. */
   let origin: RecordBatch | undefined
   let base: Position = 0
   const close = (): void => {

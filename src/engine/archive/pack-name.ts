@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What packs are called in an archive. Numbers have leading zeros, so that a listing is in the order of the log.
+// Object names of packs. Numbers are zero-padded, so that a listing is in log order.
 //
 //   name := owner '/logs/' log '/' series '-' from '-' to '-' stamp '.pack'
 //
-// `owner` is drawn once for each cluster, and anew for one that is restored: a cluster deletes nothing but its own. `stamp` is drawn for each pack, so no name is used twice.
+// `owner` is unique to a cluster, even a restored one, and a cluster deletes only its own objects. `stamp` is random, so no name is
+// reused.
 import type { LogId, Position } from '#contract/client/engine-client'
 
 export interface PackName {
@@ -20,7 +21,6 @@ const NAME = /^([0-9a-z_.-]+)\/logs\/(\d{10})\/(\d{6,})-(\d{16})-(\d{16})-([0-9a
 
 const digits = (value: number, count: number): string => String(value).padStart(count, '0')
 
-/** What the names of all packs of a cluster begin with. */
 export const packsOf = (owner: string): string => `${owner}/logs/`
 
 export const formatPackName = ({ owner, log, series, from, to, stamp }: PackName): string =>

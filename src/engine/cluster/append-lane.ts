@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way of this node's batches to the leader of one log. They are numbered, and go in order, a few at a time. When the leader changes, all that are unanswered go to the next
-// one, in order: it knows by their numbers which of them it has.
+// Pipelines this node's batches to the leader of one log, numbered and in order. After a leader change, all unanswered batches are
+// resent, and the new leader deduplicates them by number.
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.ts'
 
-/** 'lost': whoever had the batch will not tell what became of it. */
+/** 'lost' means that no response will arrive, so the outcome is unknown. */
 export type LeaderAnswer = NumberedOutcome | { readonly kind: 'lost' }
 
 /** Hands a batch to the leader of a log. */
@@ -13,7 +13,7 @@ export type Transmit = (
   log: LogId,
   number: Omit<AppendNumber, 'node'>,
   batch: RecordBatch,
-  /** Called once, never before the call has returned. */
+  /** Called once, asynchronously. */
   answer: (answer: LeaderAnswer) => void,
 ) => void
 
@@ -23,13 +23,13 @@ interface Waiting {
   batch: RecordBatch
   readonly done: (outcome: AppendOutcome) => void
   readonly sinceMs: number
-  /** Some leader may have it. */
+  /** A leader may have received the batch. */
   isSent: boolean
-  /** Neither it nor any batch behind it is sent yet. */
+  /** Blocks this batch and all later ones. */
   isDeferred: boolean
 }
 
-/** Batches that are with the leader at the same time. A log remembers as many numbers of each writer. */
+/** Maximum batches in flight. A log remembers this many numbers per writer. */
 const WINDOW = 8
 
 export class AppendLane {
@@ -38,14 +38,14 @@ export class AppendLane {
   readonly #transmit: Transmit
   /** Unanswered, by number. */
   readonly #waiting: Waiting[] = []
-  /** How many of them, from the first on, the leader of this attempt has been sent. */
+  /** Number of leading batches sent in the current attempt. */
   #sentCount = 0
-  /** Answers to earlier attempts tell only what was stored. */
+  /** Rejections from earlier attempts are ignored. */
   #attempt = 0
   #isHeld = true
   #lastNumber = 0
 
-  /** `boot` may rise. A batch keeps the one under which it was appended. */
+  /** `boot` may increase. A batch keeps the value from when it was queued. */
   constructor(log: LogId, boot: () => number, transmit: Transmit) {
     this.#log = log
     this.#boot = boot
@@ -56,7 +56,7 @@ export class AppendLane {
     return this.#waiting.length === 0
   }
 
-  /** No leader has what waits, or the one that has it is given up: `begin` sends it. */
+  /** Sending is paused until `resume` is called. */
   get isHeld(): boolean {
     return this.#isHeld
   }
@@ -66,7 +66,7 @@ export class AppendLane {
     if (!this.#isHeld) this.#send()
   }
 
-  /** Gives the batch its place in the lane. It is sent, and so are those behind it, when the returned function has been called. */
+  /** Queues a batch, but holds it and all later ones until the returned function is called. */
   appendDeferred(batch: RecordBatch, done: (outcome: AppendOutcome) => void, nowMs: number): () => void {
     const waiting = this.#add(batch, done, nowMs, true)
     return () => {
@@ -75,7 +75,7 @@ export class AppendLane {
     }
   }
 
-  /** There is a leader that may not have been sent anything: all that is unanswered goes there. */
+  /** Starts a new attempt, which resends all unanswered batches. */
   begin(): void {
     this.#attempt++
     this.#sentCount = 0
@@ -88,8 +88,8 @@ export class AppendLane {
   }
 
   /**
-   * Gives up all that waits when any of it has waited since before `beforeMs`: publishers send again what is not stored, and what came later must not be stored before it. What no
-   * leader was sent is certainly not stored.
+   * Fails the whole queue if its oldest batch predates `beforeMs`. Publishers retry failed batches, so later ones must not be stored
+   * first. Unsent batches are rejected; the outcome of sent ones is unknown.
    */
   giveUp(beforeMs: number, reason: 'busy' | 'stopping' | 'removed'): void {
     const [oldest] = this.#waiting
@@ -113,7 +113,7 @@ export class AppendLane {
       // A log that has seen a later boot does not answer for the batches of an earlier one.
       if (next.boot !== boot) return
       this.#sentCount++
-      // The first copy may lie in the log of this node: its bytes must not change any more.
+      // The first copy may be in the local log, where its bytes must not change.
       if (next.isSent) next.batch = next.batch.copy()
       next.isSent = true
       const attempt = this.#attempt
@@ -124,7 +124,8 @@ export class AppendLane {
   #answered(append: Waiting, attempt: number, answer: LeaderAnswer): void {
     if (!this.#waiting.includes(append)) return
     if (answer.kind === 'appended' || (answer.kind === 'rejected' && answer.reason !== 'stopping' && attempt === this.#attempt)) {
-      // Publishers send again what a busy leader refused, and nothing that came later must be stored before it. The leader has none of that, since it takes numbers in order.
+      // Reject later batches too, so that they cannot overtake the publisher's retry. The leader has none of them, because it accepts
+      // numbers in order.
       const isBusy = answer.kind === 'rejected' && answer.reason === 'busy'
       for (const { done } of this.#take(append, isBusy ? Number.POSITIVE_INFINITY : 1)) done(answer)
       this.#send()

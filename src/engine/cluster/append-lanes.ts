@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Brings the batches of this node to the leaders of their logs, here or on other nodes, and to the next leader when one is gone.
+// Routes this node's batches to the local or remote leader of each log, and fails over when a leader changes.
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
@@ -10,32 +10,30 @@ import { AppendLane, type LeaderAnswer } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
 import type { Fences } from './fences.ts'
 
-/** Stands for the leader of a log that has none. */
 export const NOBODY: NodeId = 0
 
-/** Between two looks at who leads the logs in which something waits. */
+/** How often logs with pending batches are checked for a new leader. */
 const LOOK_MS = 20
-/** A leader that hands over is followed within milliseconds: a lane that it has refused looks for the next one after 1, 2, 4, 8 and 16 ms. */
+/** Leadership transfers take milliseconds, so a refused lane retries after 1, 2, 4, 8 and 16 ms. */
 const FIRST_RETRY_MS = 1
-/** A log without a leader for so long refuses what waits for it: publishers must not wait for ever. */
+/** Pending batches fail after this long, so that publishers never wait forever for a leader. */
 const PATIENCE_MS = 10_000
-/** A log knows the sequence of a will for so long, and refuses by it what is late. */
+/** How long a log remembers a will message's sequence, by which it rejects late messages. */
 const WILL_KNOWN_MS = 60_000
 
-/** The replica that this node has of a log. */
 export interface ReplicaHere {
   appendNumbered(number: AppendNumber, batch: RecordBatch, done: (outcome: NumberedOutcome) => void): void
-  /** Rejects with notLeader where the log is not led. */
+  /** Rejects with notLeader on a follower. */
   fence(fences: readonly Fence[]): Promise<void>
 }
 
 export interface AppendLanesOptions {
   readonly node: NodeId
   readonly fences: Pick<Fences, 'boot' | 'areTakenBy' | 'hand'>
-  /** Who leads a log, as far as it is known here. */
+  /** The last known leader of a log. */
   readonly leaderOf: (log: LogId) => NodeId
   readonly replicaOf: (log: LogId) => Pick<ReplicaHere, 'appendNumbered'>
-  /** Calls `done` when the other nodes have the messages of these topics that were passed to them, or are not waited for any longer. */
+  /** Calls `done` when other nodes have committed the forwarded messages of these topics, or the wait times out. */
   readonly whenPassed: (topics: readonly string[], done: () => void) => void
 }
 
@@ -44,9 +42,9 @@ interface Route {
   leader: NodeId
   /** The lane is held until the log has taken the fences. */
   lacksFences: boolean
-  /** When the last batch came that may have a will. */
+  /** Time of the last batch that may contain a will message. */
   sequenceAtMs: number
-  /** Until the next early look; from LOOK_MS on there is none. Begins anew when a batch is stored. */
+  /** Delay of the next fast retry; polling takes over at POLL_MS. Reset by a successful append. */
   retryMs: number
   retry: Timer | undefined
 }
@@ -56,7 +54,7 @@ export class AppendLanes {
   readonly #clock: Clock
   readonly #options: AppendLanesOptions
   readonly #routes = new Map<LogId, Route>()
-  /** Those in which something waits, or whose log lacks fences. */
+  /** Routes with pending batches or fences. */
   readonly #busy = new Map<LogId, Route>()
   readonly #streams = new Map<NodeId, AppendStream>()
   #timer: Timer | undefined
@@ -76,7 +74,7 @@ export class AppendLanes {
     const route = this.#routes.get(log) ?? this.#newRoute(log)
     const wasEmpty = route.lane.isEmpty
     const nowMs = this.#clock.monotonic()
-    // Every will has a sequence. Like a retained value, it must not be followed by what a fenced broker has taken earlier.
+    // Every will message has a sequence. Neither a will nor a retained message may be followed by older messages of a fenced broker.
     if (batch.hasSequences) route.sequenceAtMs = nowMs
     const isHeld = (batch.hasSequences || batch.hasRetained) && this.#holdForFences(log, route)
     if (batch.followsPassed) this.#options.whenPassed(batch.topics, route.lane.appendDeferred(batch, done, nowMs))
@@ -84,14 +82,17 @@ export class AppendLanes {
     if (wasEmpty || isHeld) this.#attend(log, route)
   }
 
-  /** More brokers are fenced. A will that a takeover has published may be older than the fence: its log gets the fence before it forgets the will. */
+  /**
+   * Called when more brokers are fenced. A will published by a session takeover may predate the fence, so its log must get the fence
+   * before it forgets the will.
+   */
   fenced(): void {
     if (this.#isStopped) return
     const sinceMs = this.#clock.monotonic() - WILL_KNOWN_MS
     for (const [log, route] of this.#routes) if (route.sequenceAtMs >= sinceMs && this.#holdForFences(log, route)) this.#attend(log, route)
   }
 
-  /** The log is gone, and all that was in it. */
+  /** Rejects the pending batches of a removed log. */
   remove(log: LogId): void {
     const route = this.#routes.get(log)
     this.#routes.delete(log)
@@ -100,12 +101,12 @@ export class AppendLanes {
     route?.lane.giveUp(Number.POSITIVE_INFINITY, 'removed')
   }
 
-  /** Gives up all that waits. */
+  /** Fails all pending batches. */
   abandon(reason: 'busy' | 'stopping'): void {
     for (const { lane } of this.#busy.values()) lane.giveUp(Number.POSITIVE_INFINITY, reason)
   }
 
-  /** What waits is given up, unless a leader tells first what became of it. */
+  /** Fails all pending batches and closes the streams. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -114,7 +115,7 @@ export class AppendLanes {
     for (const stream of this.#streams.values()) stream.close()
   }
 
-  /** False when the log has them already. */
+  /** False if the log already has the fences. */
   #holdForFences(log: LogId, route: Route): boolean {
     if (this.#options.fences.areTakenBy(log)) return false
     route.lacksFences = true
@@ -138,7 +139,7 @@ export class AppendLanes {
     this.#timer = this.#busy.size === 0 || this.#isStopped ? undefined : this.#clock.after(LOOK_MS, this.#look)
   }
 
-  /** Sends what is unanswered to the leader that there is now, unless it has it already. */
+  /** Sends unanswered batches to the current leader, unless it already has them. */
   #direct(log: LogId, route: Route): void {
     const { leaderOf, fences } = this.#options
     const leader = leaderOf(log)

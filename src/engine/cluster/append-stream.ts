@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batches of this node on their way to the logs that one other node leads. The stream is opened by the first of them, and anew after it broke.
+// The stream that carries appends to the logs led by one peer. It is opened on demand, also after a failure.
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
@@ -13,7 +13,7 @@ import { decodeAnswers, encodeRequest } from './append-wire.ts'
 export const LOG_SERVICE = 'Log'
 export const WRITE_STREAM = 'write'
 
-/** A node that is out of reach is tried again this often. */
+/** Minimum interval between connection attempts. */
 const REOPEN_MS = 100
 
 type Answer = (answer: LeaderAnswer) => void
@@ -27,7 +27,7 @@ export class AppendStream implements DuplexListener {
   readonly #client: RpcClient
   readonly #node: NodeId
   readonly #clock: Clock
-  /** A few for each log. Not a Map of numbers, in which their batches would grow old (D-837). */
+  /** A short array per log. A Map keyed by number would promote the batches to the old generation (D-837). */
   readonly #unanswered = new Map<LogId, Unanswered[]>()
   #stream: RpcDuplex | undefined
   #openedAtMs = Number.NEGATIVE_INFINITY
@@ -68,7 +68,7 @@ export class AppendStream implements DuplexListener {
     }
   }
 
-  /** What is on its way is bounded by the lanes. */
+  /** The lanes already bound the data in flight. */
   onDrain(): void {}
 
   onEnd(): void {

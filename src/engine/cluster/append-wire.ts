@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node and the leaders of its logs say to each other about appends.
+// Wire format of appends between a node and a log's leader.
 //
 //   request := log u32 | boot u64 | number u64 | lowest u64 | record batch
 //   answer  := log u32 | number u64 | kind u8 | position u64                    the position is 0 but for 'appended'
 //
-// A frame holds one request, or any number of answers. All integers are big-endian. Who writes is known from the connection.
+// A frame holds one request or any number of answers. Integers are big-endian. The connection identifies the writer.
 
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { behindHeader, type Gathered } from '#base/binary/gathered'
@@ -16,7 +16,7 @@ import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.
 
 const REQUEST_HEADER_BYTES = 28
 const ANSWER_BYTES = 21
-/** A smaller batch is copied out of its frame: it might hold all the memory that the frame shares with others. */
+/** Smaller batches are copied, so that they do not pin a buffer shared with other frames. */
 const MOVED_BYTES_MIN = 16 * 1024
 
 export interface AppendRequest extends Omit<AppendNumber, 'node'> {
@@ -30,7 +30,7 @@ export interface AppendAnswer {
   readonly outcome: NumberedOutcome
 }
 
-/** By their place here on the wire: the order is never changed. */
+/** The index is the wire code, so never reorder. */
 const OUTCOMES: readonly NumberedOutcome[] = [
   { kind: 'appended', basePosition: 0 },
   { kind: 'unknown' },
@@ -57,7 +57,7 @@ export function encodeRequest(log: LogId, { boot, number, lowest }: Omit<AppendN
   return writer.finish()
 }
 
-/** Throws dataDamaged and dataVersion. Takes the frame over. The batch has room for the rest of its entry. */
+/** Takes ownership of the frame. The batch has spare capacity for its entry trailer. Throws dataDamaged and dataVersion. */
 export function decodeRequest(frame: Buffer): AppendRequest {
   if (frame.length < REQUEST_HEADER_BYTES) throw damaged()
   return {
@@ -69,7 +69,10 @@ export function decodeRequest(frame: Buffer): AppendRequest {
   }
 }
 
-/** A large one is moved over the header, which leaves the room behind it. A copy would double the buffers that a leader allocates, and so its collections (D-156). */
+/**
+ * Shifts a large batch over the header to make space for the trailer. Copying would double the leader's allocations and garbage
+ * collections (D-156).
+ */
 function batchIn(frame: Buffer): RecordBatch {
   const batch = RecordBatch.parseForAppend(frame.subarray(REQUEST_HEADER_BYTES))
   const { length } = batch.bytes
@@ -116,4 +119,4 @@ function readNumber(frame: Buffer, at: number): number {
 const isSame = (one: NumberedOutcome, other: NumberedOutcome): boolean =>
   one.kind === other.kind && ('reason' in one ? one.reason : '') === ('reason' in other ? other.reason : '')
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a frame about appends is not as it should be')
+const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed append frame')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads records that this node does not keep from the nodes that do: first from the leader of the log, which has all that was committed.
+// Reads records that this node lacks from full replicas. The leader is tried first, because it has everything committed.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -37,11 +37,11 @@ export interface LogSearches extends Pick<PartitionClient, 'packedAt'> {
   lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined>
 }
 
-/** One node has so long to answer, and then another one is asked. */
+/** Timeout per node, after which the next one is tried. */
 const ANSWER_MS = 5_000
 const RETRY_MS = 100
 const PATIENCE_MS = 10_000
-/** Another node may know better. */
+/** Errors after which another node may succeed. */
 const PASSING: ReadonlySet<ErrorCode> = new Set([
   ERROR_CODES.unreachable,
   ERROR_CODES.outcomeUnknown,
@@ -52,7 +52,7 @@ const PASSING: ReadonlySet<ErrorCode> = new Set([
 ])
 
 export interface DistantReadsOptions {
-  /** 0 while nobody is known to lead the log. */
+  /** Returns 0 if no leader is known. */
   readonly leaderOf: (log: LogId) => NodeId
   /** Nodes that may have the records. */
   readonly keepers: () => readonly NodeId[]
@@ -69,7 +69,7 @@ export class DistantReads implements LogReads, LogSearches {
     this.#options = options
   }
 
-  /** Never at the end: the end is known here, and what lies before it comes with the next read. */
+  /** Never reports `atEnd`: only the local replica decides where the log ends. */
   async read(request: ReadRequest): Promise<ReadResult> {
     const page = decodePage(await this.#ask(request.log, READ_CALL.page, encodeReadRequest(request)))
     // The other replica was behind.
@@ -126,7 +126,7 @@ export class DistantReads implements LogReads, LogSearches {
   }
 }
 
-/** The other side: `reads` of a node that keeps records. What it does not keep itself it refuses. */
+/** RPC handlers for remote reads. They serve only local records and never forward. */
 export const serveReads = (reads: LogReads): readonly (readonly [string, UnaryHandler])[] => [
   [READ_CALL.page, async (request) => encodePage(await reads.read(decodePageRequest(request)))],
   [

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs of an engine that is one of several: every node has a replica of each stored log, one of them leads it. Readers and subscribers are served by the replica here, appends
-// go to the leader, wherever it is.
+// Connects an engine to its cluster. Every node has a replica of each stored log. The local replica serves readers and subscribers;
+// appends go to the leader.
 import { must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -25,69 +25,69 @@ import { type ReplicaGroup, Replicas } from './replicas.ts'
 
 export interface EngineClusterOptions {
   readonly node: NodeId
-  /** Larger at every start of this node. */
+  /** Increases with every start of this node. */
   readonly boot: number
   readonly lives: BrokerLives
   readonly server: RpcServer
   readonly client: RpcClient
   /** The other nodes of the cluster, as of now. */
   readonly others: () => readonly NodeId[]
-  /** Those that have a vote in the metadata, and those that learn. */
+  /** Membership of the meta service. */
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
   /** The engines that may vote in a new log, and the other nodes that follow it. */
   readonly logHosts: () => GroupMembers
-  /** Which logs there are beside the stripes of the beginning. */
+  /** The catalogue of logs other than the initial stripes. */
   readonly directory: LogDirectory
-  /** How many nodes are to vote on what is published to a topic. */
+  /** The replication factor of each topic. */
   readonly replicas: { ofTopic(topic: string): number }
-  /** Whether all members know partitions, and the packed records in them. */
+  /** Whether every member's version supports partitions and packed records. */
   readonly knowsPartitions: () => boolean
-  /** Whether all members answer probes in the streams of passed messages. */
+  /** Whether every member's version supports probes on forwarding streams. */
   readonly knowsPassingProbes: () => boolean
 }
 
-/** The logs of this node, for those who reach them through the cluster. */
+/** The local logs, as exposed to other nodes. */
 export interface LogsHere extends LedLogs {
   readonly inMemory: MemoryLogs
 }
 
-/** A start waits so long for the replicas to catch up, and goes on without those whose log has no leader. */
+/** How long startup waits for replicas to catch up before it continues without the leaderless logs. */
 const START_MS_MAX = 5_000
-/** Retained values that a leader has not stored after this time were not acknowledged either. */
+/** Limits the wait for a leader to store retained messages. Any still unstored have not been acknowledged. */
 const RETAINED_MS_MAX = 10_000
 const RETRY_MS = 50
-/** A leader that has not taken fences after this time is asked again. */
+/** Timeout of a fence request, which is then retried. */
 const FENCE_MS_MAX = 2_000
-/** Whoever wants a message that is not here yet waits so long, and is better off at another node then. */
+/** How long a reader waits for a lagging replica before it is directed to another node. */
 const REACH_MS_MAX = 5_000
-/** A reader that must know all that was committed waits so long for leaders. */
+/** How long a linearizable read waits for leaders. */
 const CAUGHT_UP_MS_MAX = 3_000
-/** Nodes that have joined or left are noticed this often. */
+/** Polling interval for membership changes. */
 const LOOK_MS = 1_000
 
-/** Logs without a leader that are named one by one. */
+/** Leaderless logs listed individually in warnings. */
 const LEADERLESS_SHOWN = 16
 
-/** Stands for the catalogue where logs are counted. */
+/** Placeholder log id of the catalogue. */
 const CATALOGUE: LogId = 0
 
 export class EngineCluster {
   readonly #clock: Clock
   readonly #options: EngineClusterOptions
   readonly #replicas: Replicas
-  /** The catalogue of logs has a replica here, as they have. */
+  /** Treats the catalogue as a replica, to reuse the catch-up logic. */
   readonly #catalogue: Replicas
   readonly #groups = new Map<LogId, ReplicaGroup>()
   readonly #fences: Fences
   readonly #lanes: AppendLanes
   readonly #logs: LogsHere
   readonly passing: Passing
-  /** For what the replicas of this node do not keep. */
+  /** Remote reads of records that the local replicas lack. */
   readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
-  /** Logs that were given their nodes here. */
+  /** Round-robin counter for placing new logs. */
   #placed = 0
-  /** The wait that calls of `subscribed` may still join. */
+  /** The barrier that calls of `subscribed` can still join. */
   #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LogsHere) {
@@ -134,7 +134,6 @@ export class EngineCluster {
     this.#groups.set(log, group)
   }
 
-  /** The log is gone. */
   remove(log: LogId): void {
     this.#replicas.remove(log)
     this.#groups.delete(log)
@@ -142,7 +141,10 @@ export class EngineCluster {
     this.#fences.remove(log)
   }
 
-  /** Where a new log is to be. Nodes that answer vote before those that do not, and another one stands first for election each time; with `isLedHere` this node does, if it can. Throws notReady without engines. */
+  /**
+   * Chooses the members of a new log, preferring reachable nodes as voters. The first voter campaigns first; it rotates, or with
+   * `isLedHere` is this node if possible. Throws notReady without engines.
+   */
   replicate(replicas: number, isLedHere = false): LogReplication {
     const { node, logHosts } = this.#options
     const { voters, learners } = logHosts()
@@ -154,7 +156,7 @@ export class EngineCluster {
     return { replicas, voters: inTurn.slice(0, replicas), learners: [...inTurn.slice(replicas), ...learners] }
   }
 
-  /** Of a log that was created while its node was alone: that node has it, and tells the others. */
+  /** Initial members of a log created on a standalone node. That node is the only voter; the others learn the membership from it. */
   inherited(): GroupMembers {
     const { node, members } = this.#options
     const { voters } = members()
@@ -170,7 +172,7 @@ export class EngineCluster {
     return { leader: group.leader === NOBODY ? undefined : group.leader, replicas: group.status().conf.voters }
   }
 
-  /** Throws notReady while a member runs a program that would stop at the first packed record. */
+  /** Throws notReady while a member runs a version that would crash on a packed record. */
   requirePartitions(): void {
     if (this.#options.knowsPartitions()) return
     throw new PlatformError(
@@ -179,7 +181,7 @@ export class EngineCluster {
     )
   }
 
-  /** About stored logs that nobody leads. */
+  /** Warns about leaderless logs. */
   warnings(): readonly string[] {
     const logs = this.#replicas.leaderless()
     const named = logs.slice(0, LEADERLESS_SHOWN).map((log) => `log ${log} has no leader: what is published there waits`)
@@ -190,7 +192,7 @@ export class EngineCluster {
     this.#look()
   }
 
-  /** Resolves when the replicas here have caught up, or will not soon. */
+  /** Resolves when the local replicas have caught up, or on timeout. */
   async caughtUp(logs: readonly LogId[]): Promise<void> {
     const giveUpAtMs = this.#clock.monotonic() + START_MS_MAX
     for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < giveUpAtMs; ) behind = await this.#replicas.catchUp(behind)
@@ -202,7 +204,7 @@ export class EngineCluster {
     this.#lanes.stop()
   }
 
-  /** A subscriber here wants what matches the filter, wherever it is published. Counted. */
+  /** Asks all nodes to forward messages that match the filter. Reference counted. */
   want(filter: string): void {
     this.passing.add(filter)
   }
@@ -219,12 +221,15 @@ export class EngineCluster {
     this.#lanes.append(log, batch, done)
   }
 
-  /** Resolves when the replicas here have all that was committed at the time of the call, but for logs that have no leader at the moment. */
+  /** Resolves when the local replicas have everything committed before the call. Leaderless logs are skipped. */
   async catchUp(logs: readonly LogId[]): Promise<void> {
     await this.#replicas.catchUp(logs)
   }
 
-  /** Resolves when this node knows all logs that there were at the call, and has all that was committed to `logs`. Rejects with notReady when leaders do not answer. */
+  /**
+   * Resolves when the catalogue and `logs` have everything committed before the call. Rejects with notReady if a leader is
+   * unreachable.
+   */
   async requireCaughtUp(logs: readonly LogId[]): Promise<void> {
     const giveUpAtMs = this.#clock.monotonic() + CAUGHT_UP_MS_MAX
     const insist = async (replicas: Replicas, asked: readonly LogId[], nameOf: (log: LogId) => string): Promise<void> => {
@@ -236,8 +241,8 @@ export class EngineCluster {
   }
 
   /**
-   * Resolves when the replica here, whose end `end` tells, has the record at `position`, or it is certain that there is none. Rejects with notReady when it lags and cannot learn more:
-   * a client that was at another node may have got what is not here yet, and that does not count as gone.
+   * Resolves when the local replica has reached `position`, or no such record exists. Rejects with notReady if it cannot catch up: the
+   * client may have seen the record on another node, so it must not be reported as lost.
    */
   async reach(log: LogId, end: () => Position, position: Position): Promise<void> {
     const giveUpAtMs = this.#clock.monotonic() + REACH_MS_MAX
@@ -252,8 +257,8 @@ export class EngineCluster {
   }
 
   /**
-   * Resolves as `catchUp` does, when also the other nodes know what is wanted here, and this one knows of all logs that there were. Calls that come in one go share
-   * their wait: a session makes one for each of its filters.
+   * The subscription barrier: waits until `logs` and the catalogue have caught up and peers know this node's filters. Calls in the
+   * same tick share one barrier, because a session makes one call per filter.
    */
   subscribed(logs: readonly LogId[]): Promise<void> {
     if (this.#subscribing === undefined) {
@@ -270,7 +275,10 @@ export class EngineCluster {
     await Promise.all([this.#replicas.catchUp([...logs]), this.passing.known(), this.#catalogue.catchUp([CATALOGUE])])
   }
 
-  /** Asks the leader of the log, whoever that is by then. Resolves with false when none has answered for a while: what is acknowledged is in the metadata all the same. */
+  /**
+   * Waits until the current leader has stored retained messages up to `position`. Resolves with false on timeout; acknowledged
+   * messages are in the metadata regardless.
+   */
   async retainedUpTo(log: LogId, position: Position): Promise<boolean> {
     const giveUpAtMs = this.#clock.monotonic() + RETAINED_MS_MAX
     while (this.#replicas.has(log)) {
@@ -281,7 +289,7 @@ export class EngineCluster {
           await this.#options.client.unary(leader, `${LOG_SERVICE}/${RETAINED_CALL}`, encodePlace(log, position), RETAINED_MS_MAX)
         if (leader !== NOBODY) return true
       } catch (error) {
-        // A leader that is stopping is followed by another one.
+        // Retry if a remote leader is stopping, because another will take over.
         if (!isPlatformError(error) || (error.code === ERROR_CODES.stopping && leader === this.#options.node)) throw error
       }
       if (this.#clock.monotonic() >= giveUpAtMs) break

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A broker that was taken for dead may wake with messages of clients whose wills the others have published meanwhile. So a node writes under the life of its broker, and a log
-// learns which lives are fenced before it is given a will: from then on it refuses their batches (D-465).
+// Fences zombie brokers. A broker declared dead may resume with messages of clients whose wills were already published. Every append
+// therefore carries the broker's incarnation, and a log learns the fenced incarnations before it gets a will, and rejects their
+// batches (D-465).
 //
 //   request := log u32 | (node u32 | first boot that may write u64)*             answer := nothing
 import { readUint64, writeUint64 } from '#base/binary/bytes'
@@ -12,41 +13,44 @@ import type { Fence } from '../log/append/append-number.ts'
 
 export const FENCE_CALL = 'fence'
 
-/** Boots that stand for lives begin here. Those of processes are times in ms, and lower: a node goes on from one kind to the other. */
+/**
+ * Boot numbers derived from incarnations start here. Process boot numbers are millisecond timestamps and lower, so the number still
+ * rises on upgrade.
+ */
 const LIFE_BOOTS_FROM = 2 ** 48
 const FENCE_BYTES = 12
 
-/** What the metadata says of the lives of brokers. */
+/** Broker incarnations, as recorded in the metadata. */
 export interface BrokerLives {
-  /** False while a member runs a program that writes under the boot of its process: a fence would lock it out for good. */
+  /** False while a member's version still writes under its process boot number, which a fence would lock out permanently. */
   areFencedInLogs(): boolean
-  /** Boot epoch of the life that this node leads. */
+  /** Boot epoch of this node's current incarnation. */
   own(): number
-  /** The latest life of a node that is fenced; 0 for none. */
+  /** A node's latest fenced incarnation, or 0. */
   lastFenced(node: NodeId): number
-  /** `fenced` is called whenever more lives are. */
+  /** Calls `fenced` whenever another incarnation is fenced. */
   follow(fenced: () => void): void
 }
 
 export interface FencesOptions {
-  /** Larger at every start of this node. */
+  /** Increases with every start of this node. */
   readonly processBoot: number
   readonly lives: BrokerLives
-  /** The nodes that can reach a log. This one is among them. */
+  /** All nodes that can append, including this one. */
   readonly members: () => readonly NodeId[]
-  /** Resolves when the leader refuses what the fences forbid. */
+  /** Resolves when the leader enforces the fences. */
   readonly send: (leader: NodeId, log: LogId, fences: readonly Fence[]) => Promise<void>
-  /** There are more fences, and no log is known to have them. */
+  /** Called when there are new fences to distribute. */
   readonly onMore: () => void
 }
 
 export class Fences {
   readonly #options: FencesOptions
-  /** Replaced when more lives are fenced. */
+  /** Replaced on every change, so its identity serves as a version. */
   #fences: readonly Fence[] = []
-  /** Logs that have taken all of them. */
+  /** Logs that have accepted the current fences. */
   readonly #taken = new Set<LogId>()
-  /** By log, the leader whose answer is waited for. */
+  /** The leader with a request in flight, by log. */
   readonly #asked = new Map<LogId, NodeId>()
 
   constructor(options: FencesOptions) {
@@ -54,18 +58,18 @@ export class Fences {
     options.lives.follow(() => this.#review())
   }
 
-  /** Under which this node writes now. */
+  /** The boot number for this node's new appends. */
   get boot(): number {
     const { lives, processBoot } = this.#options
     return lives.areFencedInLogs() ? LIFE_BOOTS_FROM + lives.own() : processBoot
   }
 
-  /** Whether the log is known to refuse every life of which this node knows that it is fenced. */
+  /** Whether the log has accepted every fence known to this node. */
   areTakenBy(log: LogId): boolean {
     return this.#fences.length === 0 || this.#taken.has(log) || !this.#options.lives.areFencedInLogs()
   }
 
-  /** Hands the fences to the leader of the log, unless its answer is waited for already. `taken` is not called when that fails. */
+  /** Sends the fences to a leader, unless a request is in flight. Calls `onAccepted` only on success. */
   hand(log: LogId, leader: NodeId, taken: () => void): void {
     if (this.#asked.get(log) === leader) return
     this.#asked.set(log, leader)
@@ -86,7 +90,6 @@ export class Fences {
     )
   }
 
-  /** The log is gone. */
   remove(log: LogId): void {
     this.#taken.delete(log)
   }
@@ -112,7 +115,7 @@ export function encodeFences(log: LogId, fences: readonly Fence[]): Buffer {
 
 /** Throws dataDamaged. */
 export function decodeFences(bytes: Buffer): { readonly log: LogId; readonly fences: readonly Fence[] } {
-  if (bytes.length % FENCE_BYTES !== 4) throw new PlatformError(ERROR_CODES.dataDamaged, 'a request about fences is cut short')
+  if (bytes.length % FENCE_BYTES !== 4) throw new PlatformError(ERROR_CODES.dataDamaged, 'truncated fence request')
   const fences: Fence[] = []
   for (let at = 4; at < bytes.length; at += FENCE_BYTES) fences.push({ node: bytes.readUInt32BE(at), boot: readUint64(bytes, at + 4) })
   if (fences.some(({ boot }) => Number.isNaN(boot))) throw new PlatformError(ERROR_CODES.dataDamaged, 'a fence names an impossible boot')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What this node does for others as the leader of logs: it takes their batches and fences, and tells when retained values are in the metadata.
+// The RPC service for peers: appends, fences, remote reads, forwarding and the retained message barrier.
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -18,14 +18,14 @@ export const RETAINED_CALL = 'retainedUpTo'
 export interface LedLogs {
   /** Undefined when there is no such log. */
   replicaOf(log: LogId): ReplicaHere | undefined
-  /** Only where the log is led; rejects with notLeader elsewhere. */
+  /** Rejects with notLeader on a follower. */
   retainedUpTo(log: LogId, position: Position): Promise<void>
   /** Undefined on a node that keeps no records. */
   readonly reads: LogReads | undefined
   readonly searches?: LogSearches
 }
 
-/** `pass` serves those who want what is only in memory here. */
+/** `forward` handles the streams that forward unstored messages. */
 export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService => ({
   unary: new Map<string, UnaryHandler>([
     ...(logs.reads === undefined ? [] : serveReads(logs.reads)),
@@ -56,14 +56,14 @@ export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService
 
 const NOTHING = Buffer.alloc(0)
 
-/** Rejects with notLeader where the log is not led, or not known yet. */
+/** Rejects with notLeader on a follower, or if the log is not known yet. */
 export async function fenceHere(logs: LedLogs, log: LogId, fences: readonly Fence[]): Promise<void> {
   const replica = logs.replicaOf(log)
   if (replica === undefined) throw new PlatformError(ERROR_CODES.notLeader, `log ${log} is not known to this node`)
   await replica.fence(fences)
 }
 
-/** Another node that has batches for logs that are led here. */
+/** Serves the append stream of one peer. */
 class Writer implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #peer: RpcPeer
@@ -80,7 +80,7 @@ class Writer implements DuplexListener {
   onMessage(frame: Buffer): void {
     const { log, boot, number, lowest, batch } = decodeRequest(frame)
     const replica = this.#logs.replicaOf(log)
-    // A node that has just started may not know the log yet. Of one that was removed the writer hears by itself.
+    // A node that just started may not know the log yet. If the log was removed, the writer learns that from the catalogue.
     if (replica === undefined) this.#answer({ log, number, outcome: { kind: 'refused', reason: 'notLeader' } })
     else
       replica.appendNumbered({ node: this.#peer.nodeId, boot, number, lowest }, batch, (outcome) => this.#answer({ log, number, outcome }))
@@ -92,7 +92,7 @@ class Writer implements DuplexListener {
     this.#isOver = true
   }
 
-  /** Answers of one turn share a frame. */
+  /** Replies in the same tick share a frame. */
   #answer(answer: AppendAnswer): void {
     this.#answers.push(answer)
     if (this.#answers.length > 1) return
@@ -112,6 +112,6 @@ export function encodePlace(log: LogId, position: Position): Buffer {
 }
 
 function decodePlace(bytes: Buffer): { readonly log: LogId; readonly position: Position } {
-  if (bytes.length !== 12) throw new PlatformError(ERROR_CODES.dataDamaged, 'a place in a log has 12 bytes')
+  if (bytes.length !== 12) throw new PlatformError(ERROR_CODES.dataDamaged, 'a log position must have 12 bytes')
   return { log: bytes.readUInt32BE(0), position: readUint64(bytes, 4) }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Another node, which passes on to this one what its clients publish and nobody stores. It is told which topics are wanted here: all filters when the stream begins, then each change.
+// Receives unstored messages from one peer. Sends the peer all local filters when the stream opens, and then each change.
 
 import { Backoff } from '#base/pace/backoff'
 import type { Clock, Timer } from '#base/port/clock'
@@ -13,9 +13,9 @@ import { decodePassed, encodeChange, encodeProbing, type FilterChange } from './
 export const PASSING_STREAM = 'pass'
 
 const REOPEN_BACKOFF = { initialMs: 50, maxMs: 1_000 }
-/** Whoever subscribes waits so long for a node that does not answer. */
+/** How long a new subscription waits for an unresponsive peer. */
 const PATIENCE_MS = 1_000
-/** Filters in one frame: what one turn of the loop should read. */
+/** Bounds the work that one frame causes in an event loop turn. */
 const FRAME_FILTERS_MAX = 1_000
 
 interface Waiter {
@@ -24,10 +24,10 @@ interface Waiter {
 }
 
 export interface PassingSink {
-  /** Filters that are wanted now. */
+  /** The filters with local subscribers. */
   wanted(): Iterable<string>
   take(source: PassingSource, log: LogId, batch: RecordBatch): void
-  /** Calls `done` when all that was taken so far is committed. */
+  /** Calls `done` when every batch received so far is committed. */
   whenCommitted(done: () => void): void
 }
 
@@ -43,11 +43,11 @@ export class PassingSource implements DuplexListener {
   /** The last change that the node has confirmed. */
   #knownChange = 0
   #waiters: Waiter[] = []
-  /** Since when the node has not answered; undefined while it does. */
+  /** Undefined while the peer is responsive. */
   #silentSinceMs: number | undefined
   #isClosed = false
   #probe = 0
-  /** By topic: the probe behind whose echo no overtaken message of the topic can come any more. */
+  /** For each topic, the probe whose echo marks the end of its overtaken messages. */
   readonly #overtaken = new Map<string, number>()
 
   constructor(client: RpcClient, node: NodeId, clock: Clock, sink: PassingSink) {
@@ -63,12 +63,12 @@ export class PassingSource implements DuplexListener {
     return this.#silentSinceMs === undefined
   }
 
-  /** Topics whose messages from this node come too late to be delivered. */
+  /** Topics whose forwarded messages must be dropped to preserve order. */
   get overtaken(): Pick<ReadonlySet<string>, 'size' | 'has'> {
     return this.#overtaken
   }
 
-  /** Messages that the node has stored on these topics are being delivered here. What is still on its way of them through memory is older. */
+  /** Called when the peer's stored messages on these topics are delivered. Its forwarded messages still in flight are older. */
   overtake(topics: readonly string[]): void {
     const probe = ++this.#probe
     for (const topic of topics) this.#overtaken.set(topic, probe)
@@ -76,7 +76,6 @@ export class PassingSource implements DuplexListener {
     else this.#stream.write(encodeProbing('probe', probe))
   }
 
-  /** The node is to pass more, or less. */
   tell(kind: FilterChange['kind'], filters: readonly string[]): void {
     if (this.#stream === undefined) return
     for (let from = 0; from < filters.length; from += FRAME_FILTERS_MAX) {
@@ -85,7 +84,7 @@ export class PassingSource implements DuplexListener {
     }
   }
 
-  /** Resolves when the node knows all that it was told, or has been silent for too long to be waited for. */
+  /** Resolves when the peer has confirmed all filter changes, or on timeout. */
   known(): Promise<void> {
     if (this.answers && this.#knownChange === this.#change) return Promise.resolve()
     const silentMs = this.#silentSinceMs === undefined ? 0 : this.#clock.monotonic() - this.#silentSinceMs
@@ -152,13 +151,13 @@ export class PassingSource implements DuplexListener {
     })
   }
 
-  /** Whoever waited for the stream before waits for this one: its first frames tell all. */
+  /** Waiters carry over to the new stream, whose first frames contain all filters. */
   #open(): void {
     this.#change = 0
     this.#stream = this.#client.duplex(this.#node, `${LOG_SERVICE}/${PASSING_STREAM}`, this)
     const filters = [...this.#sink.wanted()]
     this.tell('adds', filters)
-    // An answer is needed also where nothing is wanted yet.
+    // A confirmation is needed even without filters.
     if (filters.length === 0) this.#stream.write(encodeChange({ kind: 'adds', change: ++this.#change, filters }))
     this.#waiters = this.#waiters.map(({ done }) => ({ change: this.#change, done }))
   }

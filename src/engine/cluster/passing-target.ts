@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Another node that has subscribers for what clients publish here and nobody stores.
+// Forwards locally published, unstored messages to one peer that has subscribers for them.
 import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
@@ -10,9 +10,9 @@ import { InterestTable } from '../interest/interest-table.ts'
 import { decodeWants, encodeBatch, encodeProbing, encodeWanted, type FilterChange } from './passing-wire.ts'
 import { WantedPart } from './wanted-part.ts'
 
-/** What waits for a node that reads slowly. Above it messages are dropped: nobody has stored them, and nobody waits for them. */
+/** Queue limit for a slow peer. Further messages are dropped, because forwarding is best effort. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024
-/** Stored messages wait so long for a node to take the passed ones before them. Well below the time that an election takes. */
+/** How long a stored message waits for the peer to commit earlier forwarded ones. Well below the election timeout. */
 const ECHO_MS_MAX = 500
 
 interface Waiter {
@@ -24,7 +24,7 @@ interface Waiter {
 export class PassingTarget implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #clock: Clock
-  /** A filter may be told of twice when a stream begins. */
+  /** Deduplicates filters, which may arrive twice when a stream opens. */
   readonly #filters = new Set<string>()
   readonly #interest = new InterestTable()
   readonly #wanted = new WantedPart()
@@ -33,12 +33,12 @@ export class PassingTarget implements DuplexListener {
   #queue: Gathered[] = []
   #queueBytes = 0
   #isFull = false
-  /** A batch was passed since the last probe. */
+  /** A batch was forwarded since the last probe. */
   #hasPassed = false
   #probe = 0
   #echo = 0
   #waiters: Waiter[] = []
-  /** An echo did not come in time. The node is not waited for until it has answered all probes. */
+  /** An echo timed out. Nothing waits for the peer until it has answered all probes. */
   #isLate = false
 
   constructor(stream: RpcDuplex, clock: Clock, dropped: Counter, onEnd: (target: PassingTarget) => void) {
@@ -48,7 +48,7 @@ export class PassingTarget implements DuplexListener {
     this.#onEnd = onEnd
   }
 
-  /** Passes on what the node wants of a batch. */
+  /** Forwards the records that match the peer's filters. */
   offer(log: LogId, committed: RecordBatch): void {
     const batch = this.#wanted.of(committed, this.#interest)
     if (batch === undefined) return
@@ -57,7 +57,7 @@ export class PassingTarget implements DuplexListener {
     else this.#send(encodeBatch(log, batch))
   }
 
-  /** Resolves when the node has committed what was passed to it of these topics, or is not waited for any longer. Undefined when there is nothing to wait for. */
+  /** Resolves when the peer has committed the forwarded messages of these topics, or on timeout. Undefined if none are pending. */
   taken(topics: readonly string[]): Promise<void> | undefined {
     if (!this.#interest.wantsAny(topics)) return undefined
     if (this.#hasPassed) this.#send(encodeProbing('probe', ++this.#probe))
@@ -92,7 +92,7 @@ export class PassingTarget implements DuplexListener {
         this.#interest.add(filter)
       }
     }
-    // What was committed before is not held back: it came before the subscription.
+    // The confirmation may bypass the queue, whose messages predate the subscription.
     this.#stream.write(encodeWanted(change))
   }
 
@@ -112,7 +112,7 @@ export class PassingTarget implements DuplexListener {
     this.#onEnd(this)
   }
 
-  /** Behind all that waits. */
+  /** Sends a frame after everything already queued. */
   #send(frame: Gathered): void {
     if (!this.#isFull) this.#isFull = !this.#stream.write(frame)
     else {

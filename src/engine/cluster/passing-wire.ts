@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What two nodes say to each other about messages that are only in memory. The one that has subscribers opens the stream.
+// Wire format for forwarding unstored messages. The subscribing node opens the stream.
 //
 //   wants    := kind u8 (1 adds, 2 drops) | change u32 | (length u16, filter in UTF-8) *
 //             | probing
@@ -9,8 +9,8 @@
 //   probing  := kind u8 (5 probe) | number u48                                                 since cluster version 5; each side counts its own
 //             | kind u8 (6 echo) | number u48                                                  answers the probes up to this one
 //
-// The node that passes sends its probes and echoes behind all batches that it has passed before. The other one sends an echo when it has committed those batches.
-// All integers are big-endian.
+// The forwarding node queues its probes and echoes behind earlier batches. The subscribing node echoes a probe after committing those
+// batches. Integers are big-endian.
 import { behindHeader, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -89,7 +89,7 @@ export function encodeBatch(log: LogId, batch: RecordBatch): Gathered {
   return writer.finish()
 }
 
-/** Throws dataDamaged and dataVersion. A batch that its log keeps for readers has memory of its own; one of QoS 0 is part of the frame. */
+/** A QoS 0 batch is a view of the frame; others are copied, because their log retains them. Throws dataDamaged and dataVersion. */
 export function decodePassed(frame: Buffer): Passed {
   const probing = decodeProbing(frame)
   if (probing !== undefined) return probing
@@ -107,4 +107,4 @@ function writeHeader(bytes: Buffer, kind: number, number: number): number {
   return HEADER_BYTES
 }
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a frame about messages in memory is not as it should be')
+const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed forwarding frame')

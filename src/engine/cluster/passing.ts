@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages that nobody stores, between nodes. Each belongs to the node that took it, which passes it on to those that have subscribers for its topic; these commit it to their own
-// log in memory, and serve their subscribers from there.
+// Forwards unstored messages between nodes. The node that receives a publish forwards it to peers with matching subscribers, which
+// commit it to their own in-memory log and deliver it from there.
 //
-// The first stored message of a topic takes another way than the passed ones before it, and must not be delivered before them (D-467). Its node holds it back until the others have
-// taken those. A node that takes too long is not waited for, and drops them when they come.
+// A topic's first stored message takes a different path and must not overtake earlier forwarded ones (D-467), so the sender holds it
+// until its peers have committed those. A peer that times out drops the late messages.
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
@@ -18,9 +18,9 @@ import { PassingTarget } from './passing-target.ts'
 
 /** The logs that this node has in memory. */
 export interface MemoryLogs {
-  /** Appends a batch that another node has passed on. `done` is called when it is committed, or will not be. */
+  /** Appends a forwarded batch. Calls `done` when it is committed or has failed. */
   takePassed(log: LogId, batch: RecordBatch, done: () => void): void
-  /** Calls `done` when all that was appended so far has its outcome: at once when nothing is under way. */
+  /** Calls `done` when all earlier appends have settled, synchronously if none are in flight. */
   whenCommitted(done: () => void): void
 }
 
@@ -30,17 +30,16 @@ export class Passing {
   readonly #logs: MemoryLogs
   readonly #knowsProbes: () => boolean
   readonly #dropped: Counter
-  /** Where the batches are from that were taken and are not committed yet. */
+  /** The source of each uncommitted forwarded batch. */
   readonly #taken = new Map<RecordBatch, PassingSource>()
   readonly #sources = new Map<NodeId, PassingSource>()
   readonly #targets = new Set<PassingTarget>()
-  /** How many subscriptions here want a filter. */
+  /** Reference counts of local filters. */
   readonly #wanted = new Map<string, number>()
   /** Filters that were added or dropped in this turn. */
   #changed = new Set<string>()
   readonly serve: DuplexHandler
 
-  /** `knowsProbes`: whether all members answer them. */
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs, knowsProbes: () => boolean) {
     this.#clock = clock
     this.#client = client
@@ -48,7 +47,7 @@ export class Passing {
     this.#knowsProbes = knowsProbes
     this.#dropped = metrics.counter(
       'robustmq_engine_passing_dropped_total',
-      'Messages that nobody stores and that were not passed on, because another node reads too slowly, or that came too late to be delivered in order.',
+      'Unstored messages dropped between nodes because the receiver was too slow or they arrived out of order.',
     )
     this.serve = (stream) => {
       const target = new PassingTarget(stream, clock, this.#dropped, (ended) => this.#targets.delete(ended))
@@ -77,17 +76,16 @@ export class Passing {
     }
   }
 
-  /** Whether the node answers, as far as is known here. */
   answers(node: NodeId): boolean {
     return this.#sources.get(node)?.answers === true
   }
 
-  /** A batch that clients of this node have published is committed to a log in memory. */
+  /** Forwards a locally published batch that was committed to an in-memory log. */
   passOn(log: LogId, batch: RecordBatch): void {
     for (const target of this.#targets) target.offer(log, batch)
   }
 
-  /** Calls `done` when the other nodes have what was published here to these topics through memory, or are not waited for any longer. */
+  /** Calls `done` when peers have committed the forwarded messages of these topics, or on timeout. */
   whenPassed(topics: readonly string[], done: () => void): void {
     this.#logs.whenCommitted(() => {
       const waits = this.#knowsProbes() ? [...this.#targets].flatMap((target) => target.taken(topics) ?? []) : []
@@ -96,12 +94,12 @@ export class Passing {
     })
   }
 
-  /** A stored batch of `writer` that follows passed messages is committed here. Only a node that knows probes marks its batches so. */
+  /** Called when a stored batch marked as following forwarded messages is committed. Only writers that support probes set the mark. */
   onFollowing(writer: NodeId, batch: RecordBatch): void {
     this.#sources.get(writer)?.overtake(batch.topics)
   }
 
-  /** The records of a passed batch, committed just now, that no stored message has overtaken. Undefined for none. */
+  /** Removes the records that a stored message has overtaken from a just-committed batch. Undefined if none remain. */
   inOrder(batch: RecordBatch): RecordBatch | undefined {
     const overtaken = this.#taken.get(batch)?.overtaken
     if (overtaken === undefined || overtaken.size === 0 || !batch.topics.some((topic) => overtaken.has(topic))) return batch
@@ -110,7 +108,7 @@ export class Passing {
     return rest
   }
 
-  /** Counted: a filter that was added twice is wanted until it was dropped twice. */
+  /** Filters are reference counted. */
   add(filter: string): void {
     const count = this.#wanted.get(filter) ?? 0
     this.#wanted.set(filter, count + 1)
@@ -123,9 +121,9 @@ export class Passing {
     else if (this.#wanted.delete(filter)) this.#change(filter)
   }
 
-  /** Resolves when the other nodes know what is wanted, as far as they answer. */
+  /** Resolves when all responsive peers have confirmed the current filters. */
   async known(): Promise<void> {
-    // The filters of one turn are told together.
+    // Batches the filter changes of one tick.
     await null
     this.#tell()
     await Promise.all([...this.#sources.values()].map((source) => source.known()))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node without data and those that have the records say to each other about reads.
+// Wire format of remote reads.
 //
 //   request := JSON of the parameters; a key as base64
 //   answer  := length u32 | JSON {"value"?, "sizes"} | record batch *          as many as there are sizes, each of its bytes
@@ -94,4 +94,4 @@ function parse(bytes: Buffer): unknown {
 const isPage = objectOf({ from: isCount, next: isCount })
 
 const damaged = (): PlatformError =>
-  new PlatformError(ERROR_CODES.dataDamaged, 'what another node says about a read is not to be understood')
+  new PlatformError(ERROR_CODES.dataDamaged, 'malformed remote read frame')

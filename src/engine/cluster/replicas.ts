@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs of which other nodes have replicas too, as far as this node needs to know: who leads them, and whether the replica here has caught up.
+// Tracks the leader of each replicated log, and lets callers wait for the local replica to catch up.
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { SharedCall } from '#base/pace/shared-call'
@@ -8,16 +8,16 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
 import type { Proposer } from '../log/append/append.ts'
 
-/** The group of such a log. */
+/** The Raft group of a replicated log. */
 export interface ReplicaGroup extends Proposer {
-  /** 0 while nobody is known to lead. */
+  /** 0 if no leader is known. */
   readonly leader: NodeId
   /** Resolves when this replica has applied all that was committed at the time of the call. */
   readIndex(): Promise<void>
   status(): ReturnType<Proposer['status']> & { readonly conf: { readonly voters: readonly NodeId[] } }
 }
 
-/** A log that has no leader for so long holds up no subscriber: what is published there from then on is delivered all the same. */
+/** A leaderless log stops blocking subscribers after this long. They still get everything published later. */
 const PATIENCE_MS = 1_000
 const RETRY_MS = 20
 
@@ -52,14 +52,13 @@ export class Replicas {
     return this.#replicas.get(log)?.group.leader ?? 0
   }
 
-  /** Resolves when the replicas here have all that was committed at the time of the call; with the logs of which that could not be learnt in time. */
+  /** Waits until the local replicas have everything committed before the call. Resolves with the logs that timed out. */
   async catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
     const replicated = logs.filter((log) => this.#replicas.has(log))
-    const reached = await Promise.all(replicated.map((log) => must(this.#replicas.get(log), 'these are there').catchingUp.join()))
+    const reached = await Promise.all(replicated.map((log) => must(this.#replicas.get(log), 'the replica is registered').catchingUp.join()))
     return replicated.filter((_, at) => !reached[at])
   }
 
-  /** Logs that nobody leads. */
   leaderless(): readonly LogId[] {
     return [...this.#replicas].filter(([, { group }]) => group.leader === 0).map(([log]) => log)
   }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cuts a batch down to the topics that another node wants, so that the work for a message grows with the nodes that want it, and not with all nodes.
+// Filters a batch to the topics that a peer subscribes to, so that a message's cost grows only with the interested nodes.
 import { must } from '#base/assert'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
-/** Making a new batch costs more than sending so few bytes. */
+/** Smaller batches are cheaper to send whole than to filter. */
 const CUT_BYTES_MIN = 4096
 
 export interface TopicInterest {
@@ -16,7 +16,7 @@ export class WantedPart {
   readonly #builder = new RecordBatchBuilder()
   readonly #cursor = new RecordCursor()
 
-  /** A batch with all wanted records of `batch` in their order, and maybe others; undefined when none is wanted. Its positions have no gaps, like those of `batch`. */
+  /** Returns a batch with at least the matching records, in order and with dense positions. Undefined if none match. */
   of(batch: RecordBatch, interest: TopicInterest): RecordBatch | undefined {
     if (!interest.wantsAny(batch.topics)) return undefined
     if (batch.bytes.length < CUT_BYTES_MIN) return batch

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// From which position on the records of a topic are owed to somebody, as of one moment. Filters are kept as a tree, and sessions with the same filter as one.
+// A snapshot of retention holds: the first position of each topic that a subscriber still needs. Holds with the same filter are merged
+// in a trie.
 
 import { FilterTrie } from '#base/collection/filter-trie'
 import type { ClaimSink } from '#contract/client/claims'
@@ -10,9 +11,9 @@ const NOTHING = Number.POSITIVE_INFINITY
 
 /** The lowest positions that the subscribers of one filter still need. */
 class FilterHolds {
-  /** Of readers that are connected. */
+  /** Positions of connected readers. */
   behind: Map<LogId, Position> | undefined
-  /** Of sessions that are away: a log that is not there is owed from its beginning. */
+  /** Positions of offline sessions. A log without an entry is held from its start. */
   away: Map<LogId, Position> | undefined
 }
 
@@ -20,7 +21,7 @@ export class ClaimTable implements ClaimSink, Claims {
   readonly #filters = new FilterTrie<FilterHolds>()
   readonly #inFlight = new Map<LogId, Position[]>()
   readonly #answers = new Map<LogId, Map<string, Position>>()
-  /** Ends of the logs at that moment: of what came later nothing is known. */
+  /** Log ends at the time of the snapshot. Holds on later records are unknown. */
   readonly #ends: ReadonlyMap<LogId, Position>
 
   constructor(ends: ReadonlyMap<LogId, Position>) {

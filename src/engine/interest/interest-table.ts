@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which topics somebody wants (D4): filters, counted, and for each topic the remembered answer whether any of them matches.
+// Reference-counted topic filters, with a cache of match results by topic.
 
 import { FilterTrie } from '#base/collection/filter-trie'
 import { hasWildcard } from '#base/topic-filter'
 
-/** Answers remembered; all are dropped when there are more, or when a change could alter them. */
+/** The cache is cleared when it reaches this size, or when a wildcard filter changes. */
 const ANSWERS_MAX = 65_536
 
 export class InterestTable {

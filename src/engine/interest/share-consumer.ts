@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The one consumer of a shared group (D11): hands each record that matches to the broker once, keeps what is with somebody, and hands out again what
-// comes back. At the tail it is fed from memory; when nobody has room it keeps a position, and reads from the log once there is.
+// The single consumer of a shared subscription. It dispatches each matching record once, tracks unacknowledged records and redelivers
+// requeued ones. At the tail it is fed from memory; under backpressure it keeps a position and later catches up from the log.
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { atMost, exactly } from '#contract/client/loss'
 import { lossBefore, PageReader } from '#contract/client/page-reader'
@@ -11,7 +11,7 @@ import { ShareCursor } from './share-cursor.ts'
 /** What a consumer needs of a log. */
 export interface ShareLog {
   readonly log: LogId
-  /** It is stored, and belongs to one topic: such logs come while groups are taken over. */
+  /** A stored, dedicated log. Such a log can be created while a subscription moves between brokers. */
   readonly isOwn?: boolean
   /** Position after the last committed record. */
   readonly end: Position
@@ -23,7 +23,7 @@ export interface ShareLog {
 
 /** The dispatcher of committed batches. */
 export interface ShareFeed {
-  /** Everything before it has been offered to consumers that are live: within a batch, the record that is being offered. */
+  /** Position of the record being offered to live consumers. Undefined between batches. */
   offeredUpTo(log: LogId): Position | undefined
   remove(consumer: SharedConsumer): void
 }
@@ -38,7 +38,7 @@ interface Follower {
   gone: boolean
 }
 
-/** Records that came back and are fetched together. */
+/** Requeued records fetched per read. */
 const RETURNED_MAX = 64
 
 export class SharedConsumer implements ShareConsumer {
@@ -48,7 +48,7 @@ export class SharedConsumer implements ShareConsumer {
   readonly #feed: ShareFeed
   /** By log. */
   readonly #followers = new Map<LogId, Follower>()
-  /** A log may not be live. */
+  /** At least one log may need catching up. */
   #behind = true
   #closed = false
 
@@ -60,18 +60,18 @@ export class SharedConsumer implements ShareConsumer {
     for (const source of logs) {
       const saved = progress.find(({ log }) => log === source.log)
       if (saved !== undefined) this.#follow(source, new ShareCursor(saved.next, saved.open, false))
-      // A group that goes on is told of all logs that there were: nothing of this one has been handed out.
+      // Saved progress covers all logs that existed, so this log is newer and nothing of it was dispatched.
       else if (source.isOwn === true && progress.length > 0) this.#follow(source, new ShareCursor(0, [], false))
       else this.include(source)
     }
   }
 
-  /** Follows a log from its end on: all of it, if it is new. */
+  /** Consumes a log from its current end. */
   include(source: ShareLog): void {
     this.#follow(source, new ShareCursor(source.end, [], true))
   }
 
-  /** The log was removed. What the group has not had of it is gone; what is with somebody may be finished, to no effect. */
+  /** Drops a removed log and reports its undelivered records as missed. Late acknowledgements are ignored. */
   exclude(log: LogId): void {
     const follower = this.#followers.get(log)
     if (follower === undefined) return
@@ -87,16 +87,16 @@ export class SharedConsumer implements ShareConsumer {
     this.#followers.set(source.log, { source, cursor, reading: false, called: false, gone: false })
   }
 
-  /** A committed record that matches. */
+  /** Handles a newly committed record that matches the filter. */
   live(log: LogId, batch: RecordBatch, record: RecordCursor): void {
     const cursor = this.#followers.get(log)?.cursor
-    // Another broker may have handed it out, which knew more of the log than this one.
+    // A previous owner with a more current replica may already have dispatched the record.
     if (cursor === undefined || record.position < cursor.next || this.#closed) return
     if (record.qos === 0) this.#sink.offer(log, batch, record)
     else if (cursor.live) this.#handOut(log, cursor, batch, record)
   }
 
-  /** Committed records from `from` on did not come live: they are read. */
+  /** Switches to catch-up reads, because the live feed skipped the records starting at `from`. */
   skipped(log: LogId, from: Position): void {
     const follower = this.#followers.get(log)
     if (follower === undefined || !follower.cursor.live || this.#closed) return
@@ -155,7 +155,7 @@ export class SharedConsumer implements ShareConsumer {
     return cursor.live ? Math.max(cursor.next, this.#feed.offeredUpTo(source.log) ?? source.end) : cursor.next
   }
 
-  /** False when nobody had room. */
+  /** False if no member has capacity. */
   #handOut(log: LogId, cursor: ShareCursor, batch: RecordBatch, record: RecordCursor): boolean {
     const { position } = record
     cursor.begin(position)
@@ -188,7 +188,7 @@ export class SharedConsumer implements ShareConsumer {
     }
   }
 
-  /** False when nobody had room. */
+  /** False if no member has capacity. */
   async #handOutAgain(follower: Follower): Promise<boolean> {
     const { source, cursor } = follower
     const positions = cursor.returned(RETURNED_MAX)
@@ -214,7 +214,7 @@ export class SharedConsumer implements ShareConsumer {
     return hasRoom
   }
 
-  /** False when nobody had room. */
+  /** False if no member has capacity. */
   async #readOn(follower: Follower): Promise<boolean> {
     const { source, cursor } = follower
     const { next: from } = cursor

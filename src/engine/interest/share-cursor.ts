@@ -1,19 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// How far a shared group has got in one log: where it reads on, and which records are with somebody. Pure bookkeeping.
+// A shared subscription's progress in one log: the read position and the unacknowledged records. No I/O.
 import { assert } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
 
 export class ShareCursor {
-  /** Records come as they are committed. If not, they are read from the log, from `next` on. */
+  /** Whether records arrive as they are committed, instead of being read from `next`. */
   live: boolean
-  /** Everything before it was handed out, or is not for the group. While live, records that are not for the group may be between it and the end. */
+  /** Every earlier matching record was dispatched. While live, this may trail the log end by non-matching records. */
   next: Position
-  /** Handed out and not finished, or to be handed out again. */
+  /** Positions that are unacknowledged or requeued. */
   readonly #open: Set<Position>
-  /** Requeued positions. Those that have been finished since stay until `returned` reaches them. */
+  /** Requeued positions. Those acknowledged since then stay until `requeued` reaches them. */
   readonly #returned = new Set<Position>()
-  /** Orders `#returned`, so that the cost of requeueing hardly depends on the backlog. Stale and repeated entries are dropped when they surface. */
+  /**
+   * Orders `#requeued`, so that the cost of requeueing hardly depends on the backlog. Stale and repeated entries are dropped when they
+   * surface.
+   */
   readonly #order = new Heap<Position>((a, b) => a < b)
 
   constructor(next: Position, open: readonly Position[], live: boolean) {
@@ -30,13 +33,13 @@ export class ShareCursor {
     return this.#open.has(position)
   }
 
-  /** The record at `position` is about to be handed out. Called before it is, since whoever gets it may finish it at once. */
+  /** Must be called before dispatching, because the receiver may acknowledge synchronously. */
   begin(position: Position): void {
     this.#open.add(position)
     this.next = position + 1
   }
 
-  /** The record that was just begun was refused. */
+  /** Undoes `startDispatch` when no member accepted the record. */
   refused(position: Position): void {
     this.#open.delete(position)
     this.next = position
@@ -55,7 +58,7 @@ export class ShareCursor {
     }
   }
 
-  /** The first records to be handed out again. They stay until `took` names them. */
+  /** The lowest requeued positions. They stay queued until passed to `dequeue`. */
   returned(count: number): readonly Position[] {
     const first: Position[] = []
     while (first.length < count) {
@@ -68,13 +71,13 @@ export class ShareCursor {
     return first
   }
 
-  /** These are with somebody again, or gone. */
+  /** Removes positions that were redelivered or no longer exist. */
   took(positions: ReadonlySet<Position>): void {
     for (const position of positions) this.#returned.delete(position)
     while (this.#order.size > 0 && !this.#returned.has(this.#order.peek() as Position)) this.#order.pop()
   }
 
-  /** The group has caught up with the log. */
+  /** Called when the subscription has caught up with the log. */
   goLive(end: Position): void {
     assert(this.#returned.size === 0 && this.next >= end, 'a group is fed live when nothing is left to be read')
     this.live = true

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which shared groups a topic is for, and the way of committed batches to them. Answers are remembered per topic and forgotten when a group comes or goes.
+// Routes committed batches to shared subscriptions. Routes are cached by topic until a subscription is added or removed.
 import { hasWildcard, matches } from '#base/topic-filter'
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -11,14 +11,13 @@ import { SharedConsumer, type ShareFeed, type ShareLog } from './share-consumer.
 type Route = readonly SharedConsumer[]
 
 const NOBODY: Route = Object.freeze([])
-/** Topics whose route is remembered. */
 const ROUTES_MAX = 65_536
-/** The scratch array is let go when one batch made it large. */
+/** The scratch array is released if a batch grows it beyond this size. */
 const SCRATCH_MAX = 1024
 
 export class ShareTable implements CommitListener, ShareFeed {
   readonly #exact = new Map<string, SharedConsumer[]>()
-  /** By filter. Matched one by one for a topic that is new: wildcard groups are few. */
+  /** By filter. Scanned linearly on a cache miss, because wildcard shared subscriptions are few. */
   readonly #wildcards = new Map<string, SharedConsumer[]>()
   readonly #routes = new Map<string, Route>()
   readonly #onClosed = new Map<SharedConsumer, () => void>()
@@ -51,13 +50,13 @@ export class ShareTable implements CommitListener, ShareFeed {
     return consumer
   }
 
-  /** A log is new: the groups that its topic is for follow it, or all when many topics share it. */
+  /** Adds a new log to the subscriptions that match its topic, or to all of them for a stripe. */
   include(source: ShareLog, topic: string | undefined): void {
     const concerned = topic === undefined ? [...this.#exact.values(), ...this.#wildcards.values()].flat() : this.#route(topic)
     for (const consumer of concerned) consumer.include(source)
   }
 
-  /** What the groups have still to hand out. */
+  /** Reports the records that shared subscriptions still need. */
   tellClaims(sink: ClaimSink): void {
     for (const consumers of [...this.#exact.values(), ...this.#wildcards.values()]) {
       for (const consumer of consumers) {
@@ -69,7 +68,7 @@ export class ShareTable implements CommitListener, ShareFeed {
     }
   }
 
-  /** A log is gone. */
+  /** Removes a deleted log from all subscriptions. */
   exclude(log: LogId): void {
     for (const consumers of [...this.#exact.values(), ...this.#wildcards.values()]) for (const consumer of consumers) consumer.exclude(log)
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hands committed batches to the broker, if it wants any of their topics (D4), and to the consumers of shared groups. Packed records are unpacked once for all of them, and only if one of them wants the topic.
+// Delivers committed batches to the broker, if it subscribes to any of their topics, and to shared subscriptions. Packed records are
+// unpacked once, and only if their topic has a subscriber.
 
 import { assert } from '#base/assert'
 import type { Clock } from '#base/port/clock'

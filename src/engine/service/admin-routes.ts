@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The part of the engine in the admin API: gives each resource what it asks.
+// The engine's admin API routes.
 import type { EveryNode } from '#contract/client/cluster/every-node'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { ApiRoute } from '#contract/http/route'

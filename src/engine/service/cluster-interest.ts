@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes an interest in a filter take effect: in a cluster the other nodes must know of it, and the replicas here must have all that was committed before.
+// Registers a filter across the cluster: peers must know it, and local replicas must catch up.
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { Stripe } from '../log/stripe.ts'
 
 type Cluster = Pick<EngineCluster, 'want' | 'unwant' | 'subscribed' | 'catchUp'>
 
 /**
- * Tells the other nodes that the filter is wanted here, until `cluster.unwant`. Resolves with the logs that it concerns, those too of which only other nodes knew.
- * When it rejects, the filter is not wanted. `concerned` finds these logs as of the moment of its call.
+ * Registers a filter until `cluster.removeInterest`, or not at all on failure. Resolves with the logs that may match, including any
+ * discovered while catching up. `matching` returns the currently known ones.
  */
 export async function wantFromCluster(cluster: Cluster, filter: string, concerned: () => readonly Stripe[]): Promise<readonly Stripe[]> {
   const known = new Set(logsOf(concerned()))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together what an engine does with archives.
+// Connects archiving to the engine's logs, catalogue and scrubber.
 import type { StorageType } from '#contract/client/engine-client'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'

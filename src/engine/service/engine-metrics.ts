@@ -12,7 +12,7 @@ const DURATION_BUCKETS_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.0
 const COUNT_BUCKETS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096]
 const SIZE_BUCKETS_BYTES = [256, 1024, 4096, 16_384, 65_536, 262_144, 1_048_576, 4_194_304]
 
-/** What is read at each exposition. */
+/** Sampled on each scrape. */
 export interface EngineGauges {
   tailBytes(storage: StorageType): number
   backlogBytes(): number
@@ -26,7 +26,7 @@ export interface EngineGauges {
 export function createStripeMetrics(metrics: Metrics, storage: StorageType): StripeMetrics {
   const labels = { storage }
   const plan = (name: string) =>
-    metrics.counter('robustmq_engine_read_plans_total', 'Ways that reads of a log were served.', { ...labels, plan: name })
+    metrics.counter('robustmq_engine_read_plans_total', 'Log reads, by read plan.', { ...labels, plan: name })
   return {
     appendedRecords: metrics.counter('robustmq_engine_appended_records_total', 'Records committed and applied.', labels),
     appendedBytes: metrics.counter('robustmq_engine_appended_bytes_total', 'Bytes of batches committed and applied.', labels),
@@ -36,8 +36,8 @@ export function createStripeMetrics(metrics: Metrics, storage: StorageType): Str
       DURATION_BUCKETS_SECONDS,
       labels,
     ),
-    batchRecords: metrics.histogram('robustmq_engine_batch_records', 'Records of a batch.', COUNT_BUCKETS, labels),
-    batchBytes: metrics.histogram('robustmq_engine_batch_bytes', 'Bytes of a batch.', SIZE_BUCKETS_BYTES, labels),
+    batchRecords: metrics.histogram('robustmq_engine_batch_records', 'Records per batch.', COUNT_BUCKETS, labels),
+    batchBytes: metrics.histogram('robustmq_engine_batch_bytes', 'Bytes per batch.', SIZE_BUCKETS_BYTES, labels),
     duplicates: metrics.counter('robustmq_engine_duplicates_total', 'Records not appended again because their sequence was known.', labels),
     plans: { nothing: plan('nothing'), topics: plan('topics'), chunks: plan('chunks'), tail: plan('tail') },
     retentionRecords: metrics.counter('robustmq_engine_retention_records_total', 'Records removed by retention.', labels),
@@ -48,7 +48,7 @@ export function createStripeMetrics(metrics: Metrics, storage: StorageType): Str
 export const createRefusalCounter = (metrics: Metrics): Counter =>
   metrics.counter(
     'robustmq_engine_independent_logs_refused_total',
-    'Times that a topic was to have a log of its own and was given a shared one, because there are too many.',
+    'Requests for a dedicated log that fell back to a shared log because the limit was reached.',
   )
 
 /** Called for each batch that leaves memory: lost for a memory log, stored for the others. */
@@ -65,10 +65,9 @@ export function createEvictionCounter(metrics: Metrics, storage: StorageType): (
 
 export const createScrubberMetrics = (metrics: Metrics): ScrubberMetrics => ({
   bytes: metrics.counter('robustmq_engine_scrubbed_bytes_total', 'Bytes of stored records verified in the background.'),
-  rounds: metrics.counter('robustmq_engine_scrub_rounds_total', 'Times that all stored records have been verified.'),
+  rounds: metrics.counter('robustmq_engine_scrub_rounds_total', 'Completed scrubs of all stored records.'),
 })
 
-/** What is known to be damaged. */
 export interface DamageGauges {
   ranges(): number
   places(): number
@@ -77,13 +76,13 @@ export interface DamageGauges {
 
 export function registerDamageGauges(metrics: Metrics, gauges: DamageGauges): void {
   metrics.gauge('robustmq_engine_damaged_ranges', 'Ranges of stored records found damaged, which are not served.', () => gauges.ranges())
-  metrics.gauge('robustmq_engine_damaged_places', 'Places of log files and stored values found damaged.', () => gauges.places())
-  metrics.gauge('robustmq_engine_blocked_readers', 'Sessions and shared groups that wait for a damaged record to be removed.', () =>
+  metrics.gauge('robustmq_engine_damaged_places', 'Corrupt regions found in log files and stored values.', () => gauges.places())
+  metrics.gauge('robustmq_engine_blocked_readers', 'Sessions and shared subscriptions blocked by a corrupt record.', () =>
     gauges.blocked(),
   )
 }
 
-/** What it takes to find records, and what is found in memory. */
+/** Index size and entry cache statistics. */
 export interface IndexGauges {
   indexBytes(storage: StorageType): number
   batchHits(): number
@@ -92,13 +91,13 @@ export interface IndexGauges {
 
 export function registerIndexGauges(metrics: Metrics, gauges: IndexGauges): void {
   for (const storage of ['rocksdb', 'segment'] as const) {
-    const help = 'Bytes in the store by which records are found, as of the last round of verification.'
+    const help = 'Size of the record index, as of the last scrub.'
     metrics.gauge('robustmq_engine_index_bytes', help, () => gauges.indexBytes(storage), { storage })
   }
-  metrics.gauge('robustmq_engine_entry_hits_total', 'Entries of segment logs that readers found in memory, since the start.', () =>
+  metrics.gauge('robustmq_engine_entry_hits_total', 'Segment log entries served from the cache.', () =>
     gauges.batchHits(),
   )
-  metrics.gauge('robustmq_engine_entry_misses_total', 'Entries of segment logs that were read for readers, since the start.', () =>
+  metrics.gauge('robustmq_engine_entry_misses_total', 'Segment log entries read from disk.', () =>
     gauges.batchMisses(),
   )
 }
@@ -135,5 +134,5 @@ export function registerGauges(metrics: Metrics, gauges: EngineGauges): void {
       storage,
     })
   metrics.gauge('robustmq_engine_topics', 'Topics with stored records.', () => gauges.topics())
-  metrics.gauge('robustmq_engine_interests', 'Different filters registered.', () => gauges.interests())
+  metrics.gauge('robustmq_engine_interests', 'Distinct topic filters registered.', () => gauges.interests())
 }

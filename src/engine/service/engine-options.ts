@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an engine is given when it is composed.
+// Options and dependencies of the engine.
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogDescription } from '#contract/client/engine-client'
@@ -14,37 +14,40 @@ import type { RoomOptions } from './care/room-keeper.ts'
 
 export interface EngineOptions {
   readonly node: NodeId
-  /** Logs of each storage type. */
+  /** Number of stripes per storage type. */
   readonly stripes: number
-  /** Bound of what the memory logs keep, over all of them. */
+  /** Memory budget shared by all in-memory logs. */
   readonly memoryBytes: number
-  /** Bound of the recent records kept in memory of the rocksdb logs, over all of them, and of the segment logs. */
+  /** Memory budget for recent records, applied separately to the rocksdb logs and the segment logs. */
   readonly tailBytes: number
-  /** How long applied batches wait to be written to the store together. Without it as long as a chunk may span, since a write costs as much as several lone messages. */
+  /**
+   * How long applied batches accumulate before a store write. Defaults to a chunk's maximum time span, because one write costs as much
+   * as several single messages.
+   */
   readonly lingerMs?: number
   readonly retention: EngineRetention
   /** False on a node without data, which keeps the newest records in memory. True by default. */
   readonly keepsRecords?: boolean
-  /** Bytes of stored records verified in the background in a second; 0, the default, for none. */
+  /** Scrub rate in bytes per second. The default, 0, disables scrubbing. */
   readonly scrubRate?: number
-  /** Logs that belong to one topic. */
+  /** Maximum number of dedicated topic logs. */
   readonly independentLogsMax: number
-  /** The disk that may run short of room; without it nobody looks. */
+  /** Enables purging when disk space is low. */
   readonly room?: RoomOptions
-  /** Of an engine that keeps records and takes batches from other nodes. */
+  /** Disk admission, for an engine that stores records and accepts appends from peers. */
   readonly reserve?: AppendReserve | undefined
   /** Absent on a node without data. */
   readonly archives?: ArchiveOptions
-  /** Absent for an engine on its own. */
+  /** Absent on a standalone node. */
   readonly placeLog?: PlaceLog
-  /** What is verified besides; nothing by default. */
+  /** Additional files and key ranges to scrub. */
   readonly scrubbed?: ScrubbedPlaces
 }
 
 export interface EngineRetention {
   /** 0 for no limit. */
   readonly maxAgeMs: number
-  /** Over all rocksdb stripes, of the files of the segment stripes, and of each log that belongs to one topic; 0 for no limit. */
+  /** Applies separately to all rocksdb stripes together, the segment stripes' files, and each dedicated log. 0 for no limit. */
   readonly maxBytes: number
   /** Limits of single topics; none by default. */
   readonly topics?: readonly TopicLimits[]
@@ -54,10 +57,12 @@ export interface EngineRetention {
 
 export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe'>
 
-/** A log whose group is to be created by the composition: durable for rocksdb, in the segments for segment. One in memory gets a `MemoryProposer` instead. */
+/**
+ * A log whose Raft group the caller creates: in the write-ahead log for rocksdb, in the segment files for segment. An in-memory log
+ * gets a `MemoryProposer` instead.
+ */
 export interface EngineMachine extends LogDescription {
   readonly machine: StateMachine
 }
 
-/** What the engine asks of meta. */
 export type EngineMeta = Pick<MetaClient, 'retain' | 'createLog' | 'removeLog' | 'logs'>

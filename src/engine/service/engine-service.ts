@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The engine of one node: its logs behind the port that brokers use. In-process: calls are direct, batches are passed as they are.
+// One node's engine, which implements the client interfaces that brokers use. Calls are in-process, and batches are passed without
+// copying.
 
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
@@ -83,21 +84,21 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #retention: RetentionPlan
   readonly #upkeep: Upkeep
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
-  /** Undefined when nobody looks after the disk. */
+  /** Undefined if disk space is not monitored. */
   readonly #room: RoomKeeper | undefined
   readonly #gate = new AppendGate()
-  /** Undefined for an engine on its own. */
+  /** Undefined on a standalone node. */
   readonly #cluster: EngineCluster | undefined
   readonly #sequences: PublisherSequences
   readonly #reader: LogReader
-  /** Undefined where all replicas are whole, or none is. */
+  /** Undefined on standalone and broker-only nodes, where replica modes never change. */
   readonly #replicas: ReplicaCare | undefined
   #readers: ClaimSource = async () => {}
   #retentionIntervalMs: number
   #retentionTimer: Timer | undefined
   #stopping = false
 
-  /** `segments`: the files that the stripes of type segment share. `groups`: of the logs that come and go. */
+  /** `segments` are the files shared by segment stripes. `groups` opens the Raft groups of dynamic logs. */
   constructor(
     ports: EnginePorts,
     options: EngineOptions,
@@ -157,18 +158,18 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return this.#table.all.map(({ machine }) => ({ id: machine.log, storage: machine.storage, model: 'shared', machine }))
   }
 
-  /** Gives a stripe its group, and one of type segment the entries of it. `shared`: the same group, when other nodes have replicas of the log too. */
+  /** Attaches a stripe to its Raft group. Pass `entries` for a segment log, and `replica` if the group spans several nodes. */
   connect(log: LogId, proposer: Proposer, entries?: EntryReader, shared?: ReplicaGroup): void {
-    must(this.#table.get(log), 'stripes are there for good').connect(proposer, entries, shared !== undefined)
-    if (shared !== undefined) must(this.#cluster, 'only an engine that is one of several shares its logs').add(log, shared)
+    must(this.#table.get(log), 'stripes are never removed').connect(proposer, entries, shared !== undefined)
+    if (shared !== undefined) must(this.#cluster, 'only a clustered engine replicates its logs').add(log, shared)
   }
 
-  /** Says how packed records become messages. Before the groups start, on every node: without it, readers pass over them. */
+  /** Sets the decoder of packed records, without which readers skip them. Call on every node before the groups start. */
   useFormat(format: PackedFormat): void {
     this.#feed.unpacker.format = format
   }
 
-  /** Waits until every log is led here, or has caught up: the groups of the stripes must have been started, and meta. */
+  /** Waits until every log is led here or has caught up. The meta service and the stripes' groups must be running. */
   async start(): Promise<void> {
     await Promise.all(this.#own(this.#table.all).map((stripe) => stripe.whenLeading()))
     this.#cluster?.start()
@@ -194,7 +195,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
   }
 
-  /** Limits of retention hold from the next round on. */
+  /** New retention limits apply from the next round. */
   reload({ engine, limits }: Config): void {
     if (this.#room !== undefined) this.#room.freeMinBytes = limits.diskFreeMin
     this.#upkeep.scrubber.setRate(engine.scrubRate)
@@ -203,7 +204,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#independent.setCountMax(engine.independentLogsMax)
   }
 
-  /** What is kept of single topics from the next round on. */
+  /** Applies from the next retention round. */
   setTopicLimits(limits: readonly TopicLimits[]): void {
     this.#upkeep.setLimits(limits)
     this.#retention.setTopics(limits)
@@ -216,7 +217,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return waiting.length === 0 ? undefined : `no leader yet for logs ${waiting.join(', ')}`
   }
 
-  /** What is wrong and does not keep the node from serving the rest. */
+  /** Problems that do not make the node unready. */
   warnings(): readonly string[] {
     return [
       ...this.#upkeep.warnings(),
@@ -227,7 +228,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     ]
   }
 
-  /** Every log that is kept here, as those who look after it want to see it. */
+  /** Reports on every full replica of this node. */
   storage(): readonly LogReport[] {
     const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
     return kept.map(({ machine }) => {
@@ -237,7 +238,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     })
   }
 
-  /** Removes a topic and its stored records, also those in a log of its own. What is appended meanwhile may stay. False when no log knows it. */
+  /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
     let isRemoved = await this.#independent.remove(storage, topic)
     for (const stripe of this.#table.stripesOf(storage, topic)) {
@@ -252,24 +253,24 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   /**
-   * Removes what is damaged of the records at positions [from, to), so that those who wait for them go on: they are told as by retention. Resolves with the number of
-   * records that were lost, as far as it is known.
+   * Removes corrupt records in [from, to) to unblock readers, which see a loss as with retention. Resolves with the known number of
+   * records lost.
    */
   async removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
     return (await this.#upkeep.removeDamaged(log, from, to)) + ((await this.archives?.removeDamaged(log, from, to)) ?? 0)
   }
 
-  /** What the replica of a node has of a log; whoever leads the log knows it for certain. */
+  /** The mode of a node's replica. Authoritative only on the log's leader. */
   holdingOf(log: LogId, node: NodeId): Holding {
     return this.#table.get(log)?.machine.tables.holdings.get(node)?.holding ?? 'whole'
   }
 
-  /** Logs of which other nodes have the older records. */
+  /** Logs whose local replica is partial. */
   partialLogs(): readonly LogId[] {
     return this.#table.all.filter(({ machine }) => machine.isPartial).map(({ machine }) => machine.log)
   }
 
-  /** Only where the log is led. Resolves when it is committed. */
+  /** Leader only. Resolves when the change is committed. */
   async setHolding(log: LogId, node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
     await this.#table.get(log)?.setHolding(node, holding)
   }
@@ -306,7 +307,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     }
   }
 
-  /** Who is asked what readers have still to get, before messages go for want of room. None goes before this is known. */
+  /** Sets the source of retention holds and starts the disk space manager. Nothing is purged before this call. */
   followClaims(readers: ClaimSource): void {
     this.#readers = readers
     this.#room?.start()
@@ -389,18 +390,17 @@ export class EngineService implements EngineClient, ShareClient, Component {
     }
   }
 
-  /** All logs but those that are being created, in which there is nothing. */
+  /** All logs except those still being created. */
   #serving(): readonly Stripe[] {
     return this.#table.all.filter(({ isHeld }) => !isHeld)
   }
 
-  /** Those that no other node has. */
   #own(stripes: readonly Stripe[]): readonly Stripe[] {
     const cluster = this.#cluster
     return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
   }
 
-  /** The logs that can know sequences of publishers, which partitions do not, when they can tell what they know. Rejects with notReady or stopping. */
+  /** The logs that can hold publisher sequences (all but partitions), once they have caught up. Rejects with notReady or stopping. */
   async #asked(): Promise<readonly Stripe[]> {
     if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the engine of this node is stopping')
     const stripes = this.#serving().filter(({ machine }) => this.describe(machine.log)?.partition === undefined)
@@ -409,7 +409,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return stripes
   }
 
-  /** Resolves when these have what was committed at the time of the call. Logs of this node alone always do. */
+  /** Resolves when the logs have everything committed before the call. */
   async #catchUp(stripes: readonly Stripe[]): Promise<void> {
     if (this.#cluster !== undefined) await this.#cluster.catchUp(stripes.map(({ machine }) => machine.log))
   }
@@ -469,14 +469,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#gate.open((log, batch, done) => this.append(log, batch, done))
   }
 
-  /** The logs in which a matching topic can be. They must be led here, or be new and empty. */
+  /** The logs that may hold a matching topic. Throws notReady if an unreplicated one has no leader yet. */
   #concerned(filter: string): readonly Stripe[] {
     const concerned = this.#table.concerned(filter)
     requireLed(this.#own(concerned).filter(({ isHeld }) => !isHeld))
     return concerned
   }
 
-  /** The logs that a filter concerns, when all that was committed to them before is here. */
+  /** Resolves with the logs that may match, once they have caught up. */
   async #want(filter: string): Promise<readonly Stripe[]> {
     const cluster = this.#cluster
     return cluster === undefined ? this.#concerned(filter) : await wantFromCluster(cluster, filter, () => this.#concerned(filter))

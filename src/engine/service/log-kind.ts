@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log is, for those who lay out data without an engine that runs.
+// Classifies a log by id, for offline tools such as restore.
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { STORAGE_TYPES } from './log-table.ts'
 import { stripeNamed } from './own/late-stripe.ts'
@@ -9,7 +9,7 @@ export interface LogKind {
   readonly isStripe: boolean
 }
 
-/** `entry`: what the catalogue has under the number of the log. Undefined when there is no such log. */
+/** `entry` is the log's catalogue entry, if any. Returns undefined for an unknown log. */
 export function kindOfLog(
   log: LogId,
   stripes: number,

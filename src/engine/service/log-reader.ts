@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the logs of this node. What a replica does not keep comes from other nodes, unless one of these asks; damage that a reader meets is examined, and it is known whom that holds up.
+// Routes reads to the local replica, an archive or another node. Corruption found by a read is reported to the scrubber.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
@@ -22,7 +22,7 @@ export class LogReader implements LogReads {
   readonly #asksOthers: boolean
   readonly #filterSets = new FilterSets()
 
-  /** `asksOthers`: without it, what is not here is refused with notReady. */
+  /** `readsRemotely` is false when serving peers: records that are not local are then refused with notReady. */
   constructor(
     table: LogTable,
     upkeep: Upkeep,
@@ -41,7 +41,7 @@ export class LogReader implements LogReads {
     return this.#clusterNow()
   }
 
-  // The promise is passed on as it is: another `await` in between could make `atEnd` untrue.
+  // Returns the promise directly, because an extra `await` could make `atEnd` stale.
   read(request: ReadRequest): Promise<ReadResult> {
     const stripe = this.#stripeOf(request.log)
     return stripe === undefined ? Promise.resolve(this.#nothingOf(request)) : this.readFrom(stripe.machine, request)
@@ -107,7 +107,7 @@ export class LogReader implements LogReads {
       const isNew = oldest !== undefined && oldest.batch.appendTimeMs < timeMs
       const distant = isNew ? undefined : this.#distant(machine, machine.oldest)
       const position = distant === undefined ? await this.#positionHere(machine, timeMs) : await distant.positionAt(machine.log, timeMs)
-      // Another replica that asks takes the answer for its own start, which lies between chunks.
+      // A peer uses the result as its start position, which must be a chunk boundary.
       return this.#asksOthers ? Math.max(position, machine.oldest) : position
     } catch (error) {
       if (machine.isAbandoned) return 0
@@ -124,35 +124,35 @@ export class LogReader implements LogReads {
     return this.#archiving?.concerns(machine) === true ? this.#archiving : undefined
   }
 
-  /** Undefined for a log that is gone. Another node that asks knows that there is one: a node that has just started may not have heard of it yet. */
+  /** Undefined for a removed log. A peer gets notReady instead, because this node may just not know the log yet. */
   #stripeOf(log: LogId): Stripe | undefined {
     const stripe = this.#table.get(log)
     if (stripe === undefined && !this.#asksOthers) throw new PlatformError(ERROR_CODES.notReady, `this node does not know log ${log}`)
     return stripe
   }
 
-  /** Who has the records from a position on, when this node does not keep them. */
+  /** Returns the remote reader if the records at `from` are not local. */
   #distant(machine: StripeMachine, from: Position): LogReads | undefined {
-    // The node that asks has seen the log reach that far. A read from beyond the end begins at the end, and would send its reader back.
+    // The peer is ahead of this replica. The read would start at the local end and move its reader backwards.
     if (!this.#asksOthers && from > machine.end)
       throw new PlatformError(ERROR_CODES.notReady, `this node has log ${machine.log} only up to ${machine.end} yet`)
     return this.#asksOthers && machine.isPartial && from < machine.heldFrom ? this.#cluster?.reads : undefined
   }
 
-  /** Of a log that is gone: readers that had not read all of it are told. */
+  /** The result for a removed log, which reports unread records as lost. */
   #nothingOf({ log, from: asked }: Pick<ReadRequest, 'log' | 'from'>): ReadResult {
     const from = Math.max(asked, this.#table.extent(log).end)
     return { batches: [], next: from, atEnd: true, from }
   }
 }
 
-/** Before a log is led here, its end and its sequences may be out of date (L12). */
+/** Throws notReady until this node leads the logs, because their ends and sequences may be stale before that. */
 export function requireLed(stripes: readonly Stripe[]): void {
   const waiting = stripes.find((stripe) => !stripe.leading)
   if (waiting !== undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${waiting.machine.log} has no leader yet; try again`)
 }
 
-/** As `EngineClient.retainedUpTo`, of a log that is led here, or is gone. */
+/** Implements `EngineClient.retainedUpTo` for a locally led or removed log. */
 export async function retainedHere(stripe: Stripe | undefined, position: Position): Promise<void> {
   if (stripe === undefined || stripe.isHeld) return
   requireLed([stripe])
@@ -160,12 +160,12 @@ export async function retainedHere(stripe: Stripe | undefined, position: Positio
   await new Promise<void>((resolve, reject) =>
     retained.whenSettled(position, (outcome) => {
       if (outcome !== 'abandoned') resolve()
-      else reject(new PlatformError(ERROR_CODES.stopping, `log ${log} is given up before its retained values were written`))
+      else reject(new PlatformError(ERROR_CODES.stopping, `log ${log} was closed before its retained values were written`))
     }),
   )
 }
 
-/** Answers another replica as `retainedHere` does. Rejects with notReady while that replica has applied more of the log than this leader. */
+/** Serves `awaitRetained` for a peer. Rejects with notReady while the peer has applied more of the log than this leader. */
 export async function retainedForOthers(stripe: Stripe | undefined, position: Position): Promise<void> {
   if (stripe !== undefined && position > stripe.machine.end)
     throw new PlatformError(ERROR_CODES.notReady, `the leader of log ${stripe.machine.log} has not applied all of it yet; try again`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which logs there are: the stripes, as many of each storage type as ever, those that come later in a cluster, and the logs that belong to one topic or are partitions of one, which come and go.
+// The registry of a node's logs: the fixed initial stripes, and the dynamic stripes, dedicated topic logs and partitions.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { hasWildcard, matches } from '#base/topic-filter'
@@ -15,19 +15,19 @@ import type { Stripe } from '../log/stripe.ts'
 import { nameOfStripe, stripeNamed } from './own/late-stripe.ts'
 import { nameOfPartition, partitionNamed } from './partition/partition-name.ts'
 
-/** Stripes are numbered type by type in this order, which is never changed: sessions keep the numbers. */
+/** Stripe ids follow this order. Never change it: sessions store the ids. */
 export const STORAGE_TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies readonly StorageType[]
 
 /** Topics are hashed with their tenant. */
 const TENANT_PREFIX = 'default/'
 const TOPIC_BYTES_MAX = 0xffff
-/** Logs that are gone of which the end is remembered: the last ones. After a restart, or that many later, their readers are not told that they lack something. */
+/** Number of removed logs whose end is remembered. After eviction or a restart, their readers get no loss report. */
 const GONE_MAX = 65_536
 
 interface Place {
   readonly stripe: Stripe
   readonly description: LogDescription
-  /** In the catalogue, of a log that is in it: its topic, or what a late stripe or a partition is called. */
+  /** Catalogue name of a dynamic log: its topic, or a stripe or partition name. */
   readonly name?: string
 }
 
@@ -35,20 +35,20 @@ export class LogTable {
   readonly #stripeCount: number
   /** By id. */
   readonly #places = new Map<LogId, Place>()
-  /** Where the logs ended that are gone. */
+  /** End positions of removed logs. */
   readonly #gone = new Map<LogId, Position>()
-  /** Numbers that publishers know logs by beside their own. */
+  /** Maps provisional ids to final ids. */
   readonly #aliases = new Map<LogId, LogId>()
-  /** Those of the catalogue. */
+  /** Dynamic logs by catalogue name. */
   readonly #byName: Readonly<Record<StorageType, Map<string, Place>>> = { rocksdb: new Map(), memory: new Map(), segment: new Map() }
-  /** The logs that are partitions, by topic. A topic that was removed and made anew may have old ones among them for a moment. */
+  /** Partitions by topic. A recreated topic may briefly include its old partitions. */
   readonly #partitions = new Map<string, Set<Stripe>>()
   #partitionCount = 0
-  /** The numbers of replicas for which there are late stripes. */
+  /** Replication factors that have dynamic stripes. */
   readonly #lateReplicas = new Set<number>()
-  /** A topic with its tenant, to be hashed. */
+  /** Scratch buffer for hashing a topic with its tenant. */
   readonly #hashed = Buffer.alloc(TENANT_PREFIX.length + TOPIC_BYTES_MAX)
-  /** Made anew when they are asked for: many logs may come at once. */
+  /** Rebuilt lazily, because many logs may be added at once. */
   #all: readonly Stripe[] | undefined
   #descriptions: readonly LogDescription[] | undefined
 
@@ -64,7 +64,7 @@ export class LogTable {
       }
   }
 
-  /** The first id that is of no stripe of the beginning. */
+  /** The first id after the initial stripes. */
   get firstIndependent(): LogId {
     return STORAGE_TYPES.length * this.#stripeCount
   }
@@ -98,7 +98,7 @@ export class LogTable {
     return this.#descriptions
   }
 
-  /** Undefined for a log that is gone. */
+  /** Undefined for a removed log. */
   get(log: LogId): Stripe | undefined {
     return this.#placeOf(log)?.stripe
   }
@@ -107,7 +107,7 @@ export class LogTable {
     return this.#placeOf(log)?.description
   }
 
-  /** What there is of a log: nothing before its end, when it is gone. */
+  /** The readable range of a log. For a removed log, the empty range at its end. */
   extent(log: LogId): { readonly first: Position; readonly end: Position } {
     const machine = this.get(log)?.machine
     if (machine !== undefined) return { first: machine.oldest, end: machine.end }
@@ -115,28 +115,28 @@ export class LogTable {
     return { first: end, end }
   }
 
-  /** The stripe for a topic: always the same. */
+  /** The initial stripe that a topic hashes to. */
   sharedOf(storage: StorageType, topic: string): Stripe {
-    return must(this.get(STORAGE_TYPES.indexOf(storage) * this.#stripeCount + this.#indexOf(topic)), 'stripes are there for good')
+    return must(this.get(STORAGE_TYPES.indexOf(storage) * this.#stripeCount + this.#indexOf(topic)), 'stripes are never removed')
   }
 
-  /** What the stripe for a topic that is to have so many replicas is called in the catalogue. */
+  /** Catalogue name of the topic's stripe for a replication factor. */
   lateStripeOf(topic: string, replicas: number): string {
     return nameOfStripe({ replicas, index: this.#indexOf(topic) })
   }
 
-  /** All stripes that a topic may be in, as its number of replicas may have been changed. */
+  /** All stripes that may hold a topic, whose replication factor may have changed. */
   stripesOf(storage: StorageType, topic: string): readonly Stripe[] {
     const late = [...this.#lateReplicas].flatMap((replicas) => this.named(storage, this.lateStripeOf(topic, replicas)) ?? [])
     return [this.sharedOf(storage, topic), ...late]
   }
 
-  /** The log of that name in the catalogue: a topic has one of its own under its own name. */
+  /** Finds a log by catalogue name. A dedicated log is named after its topic. */
   named(storage: StorageType, name: string): Stripe | undefined {
     return this.#byName[storage].get(name)?.stripe
   }
 
-  /** The logs in which a matching topic can be. */
+  /** The logs that may hold a matching topic. */
   concerned(filter: string): readonly Stripe[] {
     if (hasWildcard(filter)) return this.all.filter(({ machine }) => this.#mayHold(machine.log, filter))
     const logs = STORAGE_TYPES.flatMap((storage) => {
@@ -148,7 +148,7 @@ export class LogTable {
     return partitions === undefined ? logs : [...logs, ...partitions]
   }
 
-  /** `name`: in the catalogue. */
+  /** `name` is the catalogue name. */
   add(stripe: Stripe, name: string): void {
     const { log: id, storage } = stripe.machine
     assert(!this.#places.has(id) && !this.#byName[storage].has(name), 'a log is new, and the only one of its name and type')
@@ -165,7 +165,7 @@ export class LogTable {
     this.#changed()
   }
 
-  /** The log is known by this number, too, from now on, also when it is gone. */
+  /** Maps a provisional id to a log. The alias outlives the log. */
   alias(provisional: LogId, log: LogId): void {
     this.#aliases.set(provisional, log)
   }
@@ -173,7 +173,7 @@ export class LogTable {
   remove(log: LogId): void {
     const { stripe, description, name } = must(this.#placeOf(log), 'only a log that is there is removed')
     if (description.partition !== undefined) this.#removePartition(description.partition.topic, stripe)
-    this.#byName[description.storage].delete(must(name, 'the stripes of the beginning are there for good'))
+    this.#byName[description.storage].delete(must(name, 'the initial stripes are never removed'))
     this.#remember(log)
     this.#places.delete(log)
     this.#changed()
@@ -219,7 +219,7 @@ export class LogTable {
   }
 }
 
-/** `name`: in the catalogue. */
+/** Derives a log's description from its catalogue name. */
 function describeNamed(id: LogId, storage: StorageType, name: string): LogDescription {
   const stripe = stripeNamed(name)
   if (stripe !== undefined) return { id, storage, model: 'shared', ...stripe }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Joins the logs of an engine in a cluster to the streams by which nodes pass on the messages that nobody stores.
+// Connects a clustered engine's logs to the forwarding of unstored messages.
 import type { MemoryLogs, Passing } from '../cluster/passing.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
 import type { LogTable } from './log-table.ts'
@@ -27,7 +27,7 @@ export const memoryLogsOf = (table: LogTable): MemoryLogs => ({
   },
 })
 
-/** The same listeners, with the passing streams told of commits too. */
+/** Wraps the listeners so that forwarding also sees each commit. */
 export const withPassing = ({ stored, inMemory }: CommitListeners, passing: () => Passing | undefined): CommitListeners => ({
   stored: {
     onSkipped: (log, from) => stored.onSkipped?.(log, from),

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What all logs together remember of publishers: the sequences of messages that may come again (D14).
+// Queries and releases, across all logs, the sequences that deduplicate a publisher's retransmissions.
 import type { LogId } from '#contract/client/engine-client'
 import type { Stripe } from '../log/stripe.ts'
 
 export interface SequenceLogs {
   readonly get: (log: LogId) => Stripe | undefined
-  /** All logs, once they can tell what they know. Rejects with notReady or stopping. */
+  /** Resolves with the logs once they have caught up. Rejects with notReady or stopping. */
   readonly asked: () => Promise<readonly Stripe[]>
-  /** Resolves with true when the log had more to apply, or may have had. */
+  /** Resolves with true if the log may have applied more entries. */
   readonly catchUp: (log: LogId) => Promise<boolean>
 }
 

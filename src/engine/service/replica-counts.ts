@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// How many nodes vote in which log of a cluster. All others have a copy too, which follows.
+// The replication factor of each log, which is its number of voters. All other nodes are learners.
 import { FilterList } from '#base/collection/filter-list'
 import type { LogDescription } from '#contract/client/engine-client'
 
-/** Of the stripes that are there from the beginning. Topics that are to have another number share stripes that come when they are needed. */
+/** Replication factor of the initial stripes. Other factors use dynamic stripes. */
 export const STRIPE_REPLICAS = 3
 
-/** Of several that match a topic, the first decides alone. */
+/** Only the first entry that matches a topic applies. */
 export interface TopicReplicas {
   readonly filter: string
   readonly replicas?: number | undefined
@@ -29,7 +29,7 @@ export class ReplicaCounts {
     return this.#topics.first(topic)?.replicas ?? this.#usual
   }
 
-  /** A log of one topic follows the settings of that; a stripe has its number for good. */
+  /** A dedicated log follows its topic's setting. A stripe's factor is fixed. */
   ofLog({ topic, replicas }: Pick<LogDescription, 'topic' | 'replicas'>): number {
     return topic === undefined ? (replicas ?? STRIPE_REPLICAS) : this.ofTopic(topic)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the engine says of its logs to those who look after it.
+// Per-log statistics for operators.
 import type { LogDescription, LogId, Position, StorageModel, StorageType } from '#contract/client/engine-client'
 import type { DamagedRange } from '../log/care/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
@@ -11,24 +11,24 @@ export interface LogReport {
   readonly log: LogId
   readonly type: StorageType
   readonly model: StorageModel
-  /** That the log belongs to; undefined for a stripe. */
+  /** Undefined for a stripe. */
   readonly topic: string | undefined
-  /** Index of the partition that it is; undefined for other logs. */
+  /** Partition index; undefined for other logs. */
   readonly partition: number | undefined
   /** First position kept. */
   readonly start: Position
   readonly end: Position
-  /** Of records: in the store, before its compression, or in memory for a log in memory. */
+  /** Uncompressed size of the records. */
   readonly bytes: number
-  /** Of what says where the records are, in the store, as of the last round of the scrubber; 0 before. */
+  /** Index size as of the last scrub; 0 before the first. */
   readonly indexBytes: number
-  /** Entries of a segment log that readers found in memory, and that were read for them. */
+  /** Entry cache statistics of a segment log. */
   readonly entries: { readonly hits: number; readonly misses: number }
-  /** Of recent batches in memory, those that are stored too included. */
+  /** Size of recent batches in memory, whether stored or not. */
   readonly tailBytes: number
-  /** Topics that the log knows; 0 for a log in memory, which keeps no list. */
+  /** Always 0 for an in-memory log, which has no topic dictionary. */
   readonly topics: number
-  /** Sequences of QoS 2 that are not released. */
+  /** Unreleased QoS 2 sequences. */
   readonly sequences: number
   readonly retention: { readonly maxAgeMs: number; readonly maxBytes: number }
   /** How often reads chose each plan since the start. */
@@ -36,7 +36,7 @@ export interface LogReport {
   /** Everything before it was verified in this round of the scrubber. */
   readonly scrubbedTo: Position
   readonly damaged: readonly DamagedRange[]
-  /** Readers that wait for damage to be restored or removed, as of their last attempt. */
+  /** Readers whose last read was blocked by corruption. */
   readonly blocked: readonly BlockedReader[]
 }
 

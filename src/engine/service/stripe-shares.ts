@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the logs of each storage type have in common.
+// Creates the dependencies shared by all logs of a storage type.
 import type { NodeId } from '#base/port/peer-transport'
 import type { StorageType } from '#contract/client/engine-client'
 import type { Unpacker } from '../log/read/unpacker.ts'
@@ -13,12 +13,12 @@ import type { EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts
 
 /** Bytes that wait for the store before a log stops applying. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
-/** What readers of segment logs keep of what they have read. */
+/** Read cache shared by all segment logs. */
 const ENTRY_CACHE_BYTES = 4 * 1024 * 1024
 
 export type StripeShares = Readonly<Record<StorageType, StripeShare>>
 
-/** `listenerOf`: who is told of the batches of a storage type. `node`: undefined for one without others. */
+/** `node` is undefined on a standalone node. */
 export function createStripeShares(
   ports: EnginePorts,
   { tailBytes, memoryBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,

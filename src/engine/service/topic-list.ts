@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics that the logs on disk know, log by log in the order of their ids: a page costs its own length, however many topics there are.
+// Lists stored topics by log and topic id, so that the cost of a page is independent of the number of topics.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasWildcard, matches } from '#base/topic-filter'
@@ -9,10 +9,10 @@ import type { Topic } from '../log/topic/topic.ts'
 import { sizeOfTopic } from '../log/topic/topic-size.ts'
 import type { LogTable } from './log-table.ts'
 
-/** Ids that one page looks at, when a filter or removed topics leave most of them out. */
+/** Bounds the ids scanned per page when few of them match. */
 const LOOKED_AT_MAX = 50_000
 
-/** The first topic that was not looked at yet. */
+/** The next topic to scan. */
 interface Place {
   readonly log: LogId
   readonly topicId: number
@@ -44,7 +44,7 @@ export class TopicList implements TopicDirectory {
     return { topics, next: undefined }
   }
 
-  /** Rejects with notReady when the records of one of its logs are with other nodes. */
+  /** Rejects with notReady if a log of the topic has only a partial replica here. */
   async measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
     for (const { machine } of this.#places(name)) machine.requireHeld(machine.start)
     return Promise.all(
@@ -55,10 +55,10 @@ export class TopicList implements TopicDirectory {
     )
   }
 
-  /** Partitions stay: they belong to those who made them. Rejects with conflict for a topic that has nothing else. */
+  /** Never deletes partitions, which their creator manages. Rejects with conflict if the topic has only partitions. */
   async deleteTopic(name: string): Promise<boolean> {
     const storages = new Set(this.#find(name).flatMap(({ log }) => (log.partition === undefined ? [log.storage] : [])))
-    // The index forgets a topic whose records have all left for an archive.
+    // A fully archived topic is no longer in the index.
     for (const { machine } of this.#table.concerned(name))
       if (machine.archive.takes(name) && this.#table.describe(machine.log)?.partition === undefined) storages.add(machine.storage)
     if (storages.size === 0 && this.#table.hasPartitions(name))

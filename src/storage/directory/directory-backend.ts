@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An archive in a directory: an object is the file of its name. It is written elsewhere in the same file system, synced, and renamed.
+// An archive in a directory, with one file per object. Each is written to a temporary file, synced and renamed.
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { OutsideDirectory } from '#base/port/backends'
@@ -10,10 +10,10 @@ import { Root } from './root.ts'
 
 /** Holds the files that are being written, by any node. */
 const INCOMING = '+incoming'
-/** A file there of this age was left by a crash, even if the clocks of node and NAS differ by hours. */
+/** A temporary file of this age was left by a crash, even allowing for hours of clock skew with a NAS. */
 const LEFTOVER_AGE_MS = 86_400_000
 const CLEANING_INTERVAL_MS = 3_600_000
-/** Codes of the system that waiting does not mend. */
+/** System errors that retrying cannot fix. */
 const LASTING: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EISDIR', 'EXDEV']
 
 export class DirectoryBackend implements Backend {
@@ -48,7 +48,7 @@ export class DirectoryBackend implements Backend {
 
   async list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
     const objects = await this.#listing.page(prefix, after, signal).catch(judge)
-    // Afterwards: the share may have gone in the middle of the page.
+    // Check afterwards, because the share may have been unmounted during the listing.
     await this.#root.demand(signal).catch(judge)
     return objects
   }
@@ -71,11 +71,11 @@ export class DirectoryBackend implements Backend {
       for (const parent of parents) await directory.makeDirectory(parent, signal)
       await directory.rename(temporary, name, signal)
     } catch (error) {
-      // Also when the call was given up: a slow or full disk must not collect a file for each attempt.
+      // Clean up even after an abort, or a slow or full disk would collect one file per attempt.
       await directory.remove(temporary, new AbortController().signal).catch(ignoreFailure)
       throw error
     }
-    // All levels: whoever has made one may not have lived to sync it.
+    // Sync every level: its creator may have crashed before syncing it.
     for (const parent of ['', ...parents]) await directory.syncDirectory(parent, signal)
   }
 
@@ -99,7 +99,7 @@ export class DirectoryBackend implements Backend {
   }
 }
 
-/** 'a' and 'a/b' of 'a/b/c'. */
+/** Returns 'a' and 'a/b' for 'a/b/c'. */
 const parentsOf = (name: string): readonly string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))
 
 function judge(error: unknown): never {

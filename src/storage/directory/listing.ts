@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pages of the objects in a tree of directories, ascending by name. A page reads only the directories that its objects are in, and those on the way there.
+// Lists a directory tree in pages, sorted by name. A page reads only the directories of its objects and their ancestors.
 import type { OutsideDirectory } from '#base/port/backends'
 import type { StoredObject } from '#contract/client/pack-store'
 import { isObjectName, PAGE_OBJECTS } from '../backend.ts'
 
-/** By the path of a directory with its '/': the sorted paths in it. Those of directories end in '/', so that they sort as the names below them do. */
+/** Sorted child paths by directory. Directory paths end in '/', so that they sort like their contents. */
 type Contents = Map<string, readonly string[]>
 
 interface Page {
   readonly prefix: string
   readonly after: string
   readonly signal: AbortSignal
-  /** Of the directories that are being walked. */
+  /** Contents of the directories being walked. */
   readonly contents: Contents
   readonly objects: StoredObject[]
 }
 
 export class Listing {
   readonly #directory: OutsideDirectory
-  /** Where the last full page has ended: the page that follows does not read a large directory again. */
+  /** Saved after a full page, so that the next page does not reread a large directory. */
   #rest: Pick<Page, 'prefix' | 'after' | 'contents'> | undefined
 
   constructor(directory: OutsideDirectory) {

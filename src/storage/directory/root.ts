@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the directory of an archive is really there. A share that is not mounted leaves an empty directory on the local disk: packs must not go there, and
-// none may count as missing. So the first write leaves a mark in the archive, and each node notes in its own data that it has seen the mark.
+// Detects an unmounted archive directory. An empty mount point must neither receive packs nor make them appear missing. The first
+// write therefore creates a marker file in the archive, and each node records locally that it has seen the marker.
 import { isInside, OUTSIDE_OF_DATA } from '#base/config/check/archive-check'
 import { ignoreFailure, isPlatformError } from '#base/error'
 import type { OutsideDirectory } from '#base/port/backends'
@@ -8,8 +8,8 @@ import { type BackendGround, misconfigured, unreachable } from '../backend.ts'
 
 /** No object can have a name with '+'. */
 const MARK = '+robustmq-archive'
-const MARK_TEXT = 'This directory is an archive of RobustMQ. Nodes take it for not mounted while this file is missing.\n'
-/** In the data of the node: an empty file for each path. */
+const MARK_TEXT = 'This directory is an archive of RobustMQ. Nodes treat it as unmounted while this file is missing.\n'
+/** A directory in the node's data, with an empty file for each archive path seen. */
 const NOTES = 'archives-seen'
 
 export class Root {
@@ -26,14 +26,14 @@ export class Root {
     this.#note = `${NOTES}/${ground.hashing.hash('sha256', Buffer.from(path)).toString('hex', 0, 8)}`
   }
 
-  /** Rejects unless the archive is there. Resolves with false when it has no mark because it is new. */
+  /** Rejects unless the archive is mounted. Resolves with false for a new archive without a marker. */
   async demand(signal: AbortSignal): Promise<boolean> {
     if ((await this.#directory.facts(MARK, signal)) !== undefined) {
       await this.noteSeen()
       return true
     }
     if (this.#wasSeen || (await this.#ground.disk?.exists(this.#note))) {
-      // Another call may have made mark and note in the meantime.
+      // A concurrent call may have just created the marker.
       if ((await this.#directory.facts(MARK, signal)) !== undefined) return true
       const anew = `If it was emptied on purpose: touch ${this.#path}/${MARK}`
       throw unreachable(`${this.#path} is not the archive that it was: is its file system mounted? ${anew}`)
@@ -42,7 +42,7 @@ export class Root {
     throw misconfigured(`there is no directory ${this.#path}: mount its file system, or create it: mkdir -p ${this.#path}`)
   }
 
-  /** Before each write. */
+  /** Checks the mount and creates the marker if needed. Called before each write. */
   async claim(signal: AbortSignal): Promise<void> {
     if (await this.demand(signal)) return
     const data = this.#ground.disk?.fullPath('')
@@ -55,7 +55,7 @@ export class Root {
     await this.noteSeen()
   }
 
-  /** Something of the archive was found. A full local disk must not keep packs from leaving it, so the note may fail: it is tried again after the next start. */
+  /** Records that the archive exists. A failure is ignored until the next start, because a full local disk must not block archiving. */
   async noteSeen(): Promise<void> {
     if (this.#wasSeen) return
     this.#wasSeen = true

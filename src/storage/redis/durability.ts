@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// Redis is a cache unless it is told otherwise. What it is told is asked before each write, by INFO: hosted servers often have no CONFIG.
+// Checks before each write that Redis is configured for durability. Uses INFO, because hosted servers often disable CONFIG.
 import { messageOf } from '#base/error'
 import type { RedisConnection } from '#base/port/backends'
 import { misconfigured, unreachable } from '../backend.ts'
 
-/** With "everysec" it takes a second. */
+/** A sync takes about one second with "everysec". */
 const SYNC_MS_MAX = 10_000
 
-/** Undefined when the server has no such command, or not for this user. */
+/** Resolves with undefined if the command is unsupported or forbidden. */
 const ifAllowed = (redis: RedisConnection, command: readonly string[]): Promise<unknown> =>
   redis.send(command).catch((error: unknown) => {
     if (!/^(NOPERM|ERR (unknown|unsupported))/i.test(messageOf(error))) throw error
     return undefined
   })
 
-/** Empty when the server does not tell. */
+/** Empty if INFO is unavailable. */
 export async function readInfo(redis: RedisConnection): Promise<ReadonlyMap<string, string>> {
   const text = String((await ifAllowed(redis, ['INFO'])) ?? '')
   return new Map([...text.matchAll(/^(\w+):(.*)$/gm)].map(([, name = '', value = '']) => [name, value]))
 }
 
-/** Rejects unless the server keeps what it is given, when its memory is full and when it restarts. */
+/** Rejects if the server may evict keys or lose them on restart. */
 export async function demandLasting(redis: RedisConnection): Promise<void> {
   const info = await readInfo(redis)
   const [policy, hasLog] = [info.get('maxmemory_policy'), info.get('aof_enabled')]

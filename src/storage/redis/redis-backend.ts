@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An archive in Redis or Valkey. All keys of an object come and go in one step.
+// An archive in Redis or Valkey. An object's keys are written and deleted atomically.
 //
 //   PREFIX:names             sorted set of the names, all with the score 0
 //   PREFIX:sizes             hash: bytes of each object
@@ -22,7 +22,7 @@ import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
 import { databaseAddress } from '../database-address.ts'
 import { awaitDisk, demandLasting, readInfo } from './durability.ts'
 
-/** A script, since a server whose memory is full refuses MULTI: then removals matter most. */
+/** A script, because a server that is out of memory refuses MULTI just when deletion matters most. */
 const REMOVE = "redis.call('UNLINK', unpack(KEYS, 3)) redis.call('ZREM', KEYS[1], ARGV[1]) redis.call('HDEL', KEYS[2], ARGV[1])"
 
 const ADVICE: readonly (readonly [answer: RegExp, failure: typeof unreachable, advice: string])[] = [
@@ -78,7 +78,7 @@ export class RedisBackend implements Backend {
         })
       const buffers = await readAll()
       if (bytesOf(buffers) === bytesOf(ranges)) return buffers
-      // The object may have come after the first question.
+      // The object may have been written after the first read.
       if ((await redis.send(['HEXISTS', this.#sizes, name])) === 1) return await readAll()
       if ((await readInfo(redis)).get('role') === 'slave') throw unreachable('the server is a read-only replica, which may not have it yet')
       return undefined
@@ -91,7 +91,7 @@ export class RedisBackend implements Backend {
       const command = ['ZRANGEBYLEX', this.#names, from, `(${prefix}${BEYOND_NAMES}`, 'LIMIT', '0', `${PAGE_OBJECTS}`]
       const names = ((await redis.send(command)) as readonly Buffer[]).map(String)
       const sizes = await this.#sizesOf(redis, names)
-      // One that was removed between the two commands is still listed, with no bytes.
+      // An object deleted between the two commands is listed with size 0.
       return names.map((name, at) => ({ name, bytes: sizes[at] ?? 0 }))
     })
   }

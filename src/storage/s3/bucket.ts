@@ -9,7 +9,7 @@ import { refusalOf } from './refusal.ts'
 
 export interface BucketRequest {
   readonly method: 'GET' | 'PUT' | 'DELETE'
-  /** Of an object; '' for the bucket. */
+  /** Object key, or '' for the bucket itself. */
   readonly key: string
   readonly query?: Readonly<Record<string, string>>
   readonly headers?: Readonly<Record<string, string>>
@@ -18,16 +18,16 @@ export interface BucketRequest {
 }
 
 const REQUESTS_MAX = 16
-/** Every answer may have so many: a page of a list, or the text of an error. */
+/** Minimum response size limit, enough for a listing page or an error. */
 const ANSWER_BYTES = 4 * 1024 * 1024
 
 export interface BucketAddress {
   /** For error messages. */
   readonly name: string
-  /** What object keys are appended to, without a final '/'. */
+  /** Base URL of object keys, without a trailing '/'. */
   readonly url: string
   readonly key: S3Key
-  /** In PEM; undefined for those that Node.js trusts. */
+  /** CA certificates in PEM; undefined for the Node.js defaults. */
   readonly authority: string | undefined
 }
 
@@ -36,12 +36,12 @@ type BucketPorts = Pick<BackendGround, 'backends' | 'hashing' | 'clock'>
 export function archiveAddress(place: Place): BucketAddress {
   const { bucket = '', accessKey = '', secretKey = '', sessionToken, region, authority } = place
   const { protocol, host, hostname } = new URL(place.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`)
-  // Amazon's certificate does not cover a name with a point in it.
+  // Amazon's wildcard certificate does not cover bucket names with dots.
   const isVirtual =
     place.addressing === undefined
       ? /\.amazonaws\.com(\.cn)?$/.test(hostname) && /^[a-z0-9-]+$/.test(bucket)
       : place.addressing === 'virtual'
-  // Consoles show the address with the bucket in it.
+  // Provider consoles show URLs that already include the bucket.
   const namesBucket = hostname.startsWith(`${bucket}.s3`) && place.addressing !== 'path'
   const url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
   return { name: bucket, url, key: { accessKey, secretKey, sessionToken, region: region ?? regionOfHost(hostname) }, authority }
@@ -66,7 +66,7 @@ export class Bucket {
     if (answer.status !== 200 || answer.headers['etag'] === undefined || answer.body.toString().trim() !== '') throw this.refusal(answer)
   }
 
-  /** Resolves with any answer. The server checks a body by both digests: not every one looks at the SHA-256, and buckets with Object Lock demand the MD5. */
+  /** Resolves for any HTTP status. Uploads carry two digests, because some servers ignore the SHA-256 and Object Lock requires the MD5. */
   async send(
     { method, key, query = {}, headers = {}, body = [], answerBytesMax = 0 }: BucketRequest,
     signal: AbortSignal,

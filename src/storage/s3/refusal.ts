@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an answer of S3 means when it is no success: whether time or an operator mends it, and how.
+// Classifies S3 error responses as transient or permanent, and adds advice for the operator.
 import type { PlatformError } from '#base/error'
 import type { WebAnswer } from '#base/port/backends'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { misconfigured, unreachable } from '../backend.ts'
 
-/** What was asked, as far as advice needs it. */
+/** Request details used in the advice. */
 export interface Asked {
   readonly bucket: string
   readonly region: string
@@ -28,7 +28,7 @@ const OF_OPERATOR: ReadonlyMap<string, string> = new Map([
   ['InvalidObjectState', 'the object was moved to a storage class that cannot be read at once, such as Glacier'],
 ])
 
-/** Bytes that were changed or stalled on the way, a conflict with another request, a bucket that is full. */
+/** Corruption or a timeout in transit, a conflicting request, or a full bucket. */
 const PASSING = /^(BadDigest|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|OperationAborted|.*QuotaExceeded)$/
 
 export function refusalOf(answer: WebAnswer, asked: Asked): PlatformError {
@@ -46,7 +46,7 @@ export function refusalOf(answer: WebAnswer, asked: Asked): PlatformError {
     )
   if (status >= 300 && status < 400) {
     const target = elementOf(xml, 'Endpoint') ?? String(headers['location'] ?? 'another server').split('?', 1)[0]
-    // Amazon does so for some hours after a bucket was created.
+    // Amazon sends 307 for some hours after a bucket is created.
     return (status === 307 ? unreachable : misconfigured)(
       `the server redirects to ${target}: set url and region to those of the bucket ${said}`,
     )

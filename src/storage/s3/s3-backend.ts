@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An archive in a bucket. It uses only what all servers of S3 have: PUT, GET with a range and DELETE of single objects, and ListObjectsV2.
+// An archive in a bucket. Uses only operations that every S3 server supports: PUT, ranged GET, single-object DELETE and ListObjectsV2.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { WebAnswer } from '#base/port/backends'
@@ -8,7 +8,7 @@ import { type Backend, type BackendGround, isObjectName, PAGE_OBJECTS, type Plac
 import { archiveAddress, Bucket } from './bucket.ts'
 import { codeOf, elementOf } from './refusal.ts'
 
-/** Of one call. */
+/** Concurrent requests per call. */
 const REQUESTS_AT_ONCE = 4
 
 export class S3Backend implements Backend {
@@ -29,7 +29,7 @@ export class S3Backend implements Backend {
 
   async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
     const end = ranges.reduce((last, { offset, length }) => Math.max(last, offset + length), 0)
-    /** Of a server that ignores ranges. */
+    /** Set if the server ignores the Range header. */
     let whole: Buffer | undefined
     const buffers = await mapSome(ranges, async ({ offset, length }) => {
       if (whole === undefined) {
@@ -38,7 +38,7 @@ export class S3Backend implements Backend {
         if (answer.status !== 200 || answer.headers['etag'] === undefined) return this.#rangeIn(answer, { offset, length })
         whole = answer.body
       }
-      // A copy: whoever keeps it does not keep the whole object.
+      // Copy, so that the caller does not retain the whole object.
       return Buffer.from(whole.subarray(offset, offset + length))
     })
     return buffers.every((buffer) => buffer !== undefined) ? buffers : undefined
@@ -47,7 +47,7 @@ export class S3Backend implements Backend {
   async list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
     const query = { 'list-type': '2', 'max-keys': `${PAGE_OBJECTS}`, prefix: this.#prefix + prefix }
     let from: Readonly<Record<string, string>> = after < prefix || after === '' ? {} : { 'start-after': this.#prefix + after }
-    // A page may be empty, or hold only the objects of others, and not be the last.
+    // A page may be empty or hold only foreign objects without being the last.
     for (;;) {
       const answer = await this.#bucket.send({ method: 'GET', key: '', query: { ...query, ...from } }, signal)
       const xml = answer.body.toString()
@@ -60,7 +60,7 @@ export class S3Backend implements Backend {
     }
   }
 
-  /** One by one: Google's storage has no request that deletes several. */
+  /** Deletes individually, because Google Cloud Storage has no bulk delete. */
   async remove(names: readonly string[], signal: AbortSignal): Promise<void> {
     await mapSome(names, async (name) => {
       const answer = await this.#bucket.send({ method: 'DELETE', key: this.#prefix + name }, signal)
@@ -75,7 +75,7 @@ export class S3Backend implements Backend {
   #rangeIn(answer: WebAnswer, { offset, length }: ByteRange): Buffer | undefined {
     const { status, headers, body } = answer
     if (status === 416) return Buffer.alloc(0)
-    // Not any 404: that of a proxy, or of a missing bucket, says nothing about the object.
+    // A 404 from a proxy or for a missing bucket says nothing about the object.
     if (status === 404 && codeOf(answer) === 'NoSuchKey') return undefined
     if (status !== 206) throw this.#bucket.refusal(answer)
     const [, first, size] = /^bytes (\d+)-\d+\/(\d+|\*)$/.exec(String(headers['content-range'])) ?? []
@@ -93,7 +93,7 @@ export class S3Backend implements Backend {
     })
   }
 
-  /** A server that refuses an upload may close the connection before its answer is read. A small request is told the reason. */
+  /** A server that refuses an upload may reset the connection before its response is read. A small request reveals the reason. */
   async #explainCut(error: unknown, name: string, signal: AbortSignal): Promise<never> {
     if (!['EPIPE', 'ECONNRESET'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     const refusal = await this.list(name, '', signal).catch((reason: unknown) => reason)
@@ -101,7 +101,7 @@ export class S3Backend implements Backend {
   }
 }
 
-/** A few at a time. Nothing is under way any more when it rejects. */
+/** Maps with bounded concurrency. Waits for work in flight before rejecting. */
 async function mapSome<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<readonly R[]> {
   const results: R[] = []
   const failures: unknown[] = []

@@ -1,29 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// What differs between the databases. Their table is the same:
+// The differences between SQL databases. All use the same table layout:
 //
 //   name, chunk      the key; names compare by their bytes
 //   object_bytes     size of the whole object
 //   content          the chunk
 import type { Backends, DatabaseAddress, SqlConnection } from '#base/port/backends'
 
-export type ErrorKind = 'no-table' | 'read-only' | 'lasting' | 'passing'
+export type ErrorKind = 'no-table' | 'read-only' | 'permanent' | 'transient'
 
 export interface Dialect {
   connect(backends: Backends, address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
-  /** Stands on both sides of a name. */
+  /** Identifier quote character. */
   readonly quote: string
   /** Statements that create the table unless it is there. */
   create(table: string): readonly string[]
-  /** Statements that begin a transaction. The server ends it when its client has fallen silent: its locks would keep out the next attempt. */
+  /** Statements that begin a transaction. The server must abort it if the client goes idle, or its locks would block the retry. */
   readonly begin: readonly string[]
-  /** Takes name, chunk, object_bytes and content, and replaces a row that is there: that locks it against a removal in the middle of the object. */
+  /** Binds name, chunk, object_bytes and content. Replacing an existing row locks it against concurrent deletion of the object. */
   upsert(table: string): string
-  /** What may lose a commit of this server, if anything. Rejects when the server can't hold an archive. */
+  /** Describes any setting that could lose a commit. Rejects if the server cannot hold an archive. */
   inspect(connection: SqlConnection): Promise<string | undefined>
-  /** Gives one row, whose column `replica` is 1 or 0. */
+  /** Returns one row, whose column `replica` is 1 or 0. */
   readonly askReplica: string
   kindOf(error: unknown): ErrorKind
 }
 
-/** Longer than the pause between two chunks ever is on a line that works. */
+/** Longer than any pause between two chunks on a working connection. */
 export const SILENCE_SECONDS_MAX = 120

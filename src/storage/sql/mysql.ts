@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// An archive in MySQL or MariaDB. The numbers of their errors are the same.
+// The dialect of MySQL and MariaDB, which share error numbers.
 import { misconfigured } from '../backend.ts'
 import { CHUNK_BYTES } from '../chunks.ts'
 import { type Dialect, SILENCE_SECONDS_MAX } from './dialect.ts'
 
 const NO_TABLE = 1146
 const READ_ONLY = [1290, 1792, 1836]
-/** Database, login, host, rights, columns of another table, ways to log in, a password that has expired, TLS demanded, a locked account. */
+/**
+ * Errors about the database, login, host, permissions, table schema, authentication plugin, password expiry, required TLS or a locked
+ * account.
+ */
 const LASTING = [1044, 1045, 1049, 1054, 1130, 1142, 1143, 1251, 1524, 1698, 1820, 1862, 3118, 3159, 4151]
 
 export const MYSQL: Dialect = {
@@ -40,6 +43,6 @@ export const MYSQL: Dialect = {
     const { errno = 0, code = '' } = error as NodeJS.ErrnoException
     if (errno === NO_TABLE) return 'no-table'
     if (READ_ONLY.includes(errno)) return 'read-only'
-    return LASTING.includes(errno) || /^(AUTH_SWITCH_PLUGIN|HANDSHAKE_NO_SSL_SUPPORT)/.test(String(code)) ? 'lasting' : 'passing'
+    return LASTING.includes(errno) || /^(AUTH_SWITCH_PLUGIN|HANDSHAKE_NO_SSL_SUPPORT)/.test(String(code)) ? 'permanent' : 'transient'
   },
 }

@@ -3,7 +3,7 @@
 import { messageOf } from '#base/error'
 import { type Dialect, SILENCE_SECONDS_MAX } from './dialect.ts'
 
-/** Classes of SQLSTATE (appendix A of the manual): unsupported, login, database, schema, names and rights. */
+/** SQLSTATE classes: unsupported feature, authorization, database, schema, and syntax or access rule. */
 const LASTING = /^(0A|28|3D|3F|42)...$/
 /** Another node has created the table at the same moment. */
 const CREATED_TWICE = ['42P07', '42710']
@@ -36,7 +36,7 @@ export const POSTGRESQL: Dialect = {
     if (code === '42P01') return 'no-table'
     if (code === '25006') return 'read-only'
     const isOfClient = /password must be|does not support SSL/.test(messageOf(error))
-    return isOfClient || (LASTING.test(code) && !CREATED_TWICE.includes(code)) ? 'lasting' : 'passing'
+    return isOfClient || (LASTING.test(code) && !CREATED_TWICE.includes(code)) ? 'permanent' : 'transient'
   },
 }
 

@@ -22,7 +22,7 @@ import type { Dialect } from './dialect.ts'
 export class SqlBackend implements Backend {
   readonly #ground: BackendGround
   readonly #dialect: Dialect
-  /** In quotes. */
+  /** The quoted table name. */
   readonly #table: string
   readonly #connections: ConnectionPool<SqlConnection>
 
@@ -52,7 +52,7 @@ export class SqlBackend implements Backend {
       const buffers = await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
       if (bytesOf(buffers) === bytesOf(ranges)) return buffers
       const rows = await this.#query(connection, `select chunk from ${this.#table} where name = ? limit 1`, [name])
-      // The object may have come after the first question.
+      // The object may have been written after the first read.
       if (rows.length > 0) return await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
       const [{ replica } = {}] = await connection.query(this.#dialect.askReplica)
       if (Number(replica) === 1) throw unreachable('the server is a read-only replica, which may not have it yet')
@@ -85,7 +85,7 @@ export class SqlBackend implements Backend {
     await connection.query('commit')
   }
 
-  /** The server cuts the pieces out: only they cross the network. */
+  /** Slices on the server, so that only the requested bytes cross the network. */
   async #select(connection: SqlConnection, name: string, pieces: readonly Piece[]): Promise<readonly Buffer[]> {
     const selects = pieces.map(
       (_, at) => `select ${at} as piece, substr(content, ?, ?) as content from ${this.#table} where name = ? and chunk = ?`,
@@ -106,10 +106,10 @@ export class SqlBackend implements Backend {
 
   #use<T>(signal: AbortSignal, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
     return this.#connections.use(signal, work).catch((error: unknown) => {
-      const kind = isPlatformError(error) ? 'passing' : this.#dialect.kindOf(error)
+      const kind = isPlatformError(error) ? 'transient' : this.#dialect.kindOf(error)
       // After a failover, the next connection may lead to the new primary.
       if (kind === 'read-only') throw unreachable(`the server is read-only, as a replica is: ${messageOf(error)}`)
-      throw kind === 'lasting' ? misconfigured(messageOf(error)) : error
+      throw kind === 'permanent' ? misconfigured(messageOf(error)) : error
     })
   }
 }

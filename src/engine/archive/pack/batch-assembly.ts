@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts a batch together from records of cells. Unlike `RecordBatchBuilder` it knows all records beforehand: each is copied once, names are copied as bytes, and a huge record takes many steps.
+// Assembles a batch from records in cells. Unlike `RecordBatchBuilder` it knows all records in advance, so it copies each once, copies
+// names as bytes, and spreads a huge record over several steps.
 import { BY_VIEW_MAX, copyByViews, viewOf } from '#base/binary/byte-copier'
 import type { Position } from '#contract/client/engine-client'
 import { AT, BATCH_HEADER_BYTES, writeBatchHeader } from '#contract/record/batch-header'
@@ -31,11 +32,11 @@ export class BatchAssembly {
   readonly #nameIndexes: number[] = []
   #count = 0
   #recordsBytes = 0
-  /** As if no two records had the same topic. */
+  /** Upper bound that assumes every record has a different topic. */
   #namesBytesMax = 0
   #timeMs = 0
 
-  /** `base`: what the position deltas of the pack count from. */
+  /** `base` is the origin of the pack's position deltas. */
   constructor(base: Position) {
     this.#base = base
   }
@@ -50,7 +51,7 @@ export class BatchAssembly {
     return timeMs === this.#timeMs && this.#count < RECORDS_MAX && this.#recordsBytes + this.#namesBytesMax < STEP_BYTES
   }
 
-  /** Notes the record that begins at `start`, and returns its length. */
+  /** Adds the record at `start` and returns its length. */
   add(source: NamedCell, start: number, timeMs: number): number {
     const { view } = source.cell
     const length = view.getUint32(start)
@@ -62,7 +63,7 @@ export class BatchAssembly {
     return length
   }
 
-  /** The batch of the records that were added; the assembly is empty again. */
+  /** Builds the batch and resets the assembly. */
   *build(): Steps<RecordBatch> {
     const topics: string[] = []
     const recordsEnd = BATCH_HEADER_BYTES + this.#recordsBytes
@@ -103,7 +104,10 @@ export class BatchAssembly {
     return bytes
   }
 
-  /** Writes the header and the records, of a huge one only the fields that change. Returns the position delta of the first record in the pack. */
+  /**
+   * Writes the header and the records. A huge record is already copied and only patched. Returns the first record's position delta in
+   * the pack.
+   */
   #writeRecords(target: Memory, topicCount: number): number {
     const { view } = target
     const content = { attributes: 0, qosMax: 0, topicCount, recordCount: 0 }
@@ -129,7 +133,7 @@ export class BatchAssembly {
   }
 }
 
-/** Returns the place after the copy. */
+/** Returns the offset after the copied bytes. */
 function copy(target: Memory, to: number, source: Memory, start: number, length: number): number {
   if (length <= BY_VIEW_MAX) return copyByViews(target.view, to, source.view, start, start + length)
   return to + source.bytes.copy(target.bytes, to, start, start + length)

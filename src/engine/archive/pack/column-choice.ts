@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which columns of a pack may have a topic that matches, by its directory alone.
+// Uses a pack's directory to select the columns that may contain a matching topic.
 
 import { partitionPoint } from '#base/collection/binary-search'
 import { literalPrefix, matches } from '#base/topic-filter'
@@ -7,7 +7,7 @@ import type { FilterSet } from '../../log/read/filter-set.ts'
 import { BOUND_LENGTH_MAX, boundOf, type ColumnBounds, type PackDirectory } from './format/pack-directory.ts'
 import { STEP_ITEMS, type Steps } from './steps.ts'
 
-/** Ascending. */
+/** Returns column indexes in ascending order. */
 export function* chooseColumns({ columns, bloom }: PackDirectory, filters: FilterSet): Steps<number[]> {
   if (filters.all) return [...columns.keys()]
   const chosen = new Set<number>()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One pack with its directory at hand: which pieces a reader needs now, which it will need next, and those pieces decoded.
+// A pack whose directory is loaded. Loads the pieces that a reader needs and prefetches the next ones.
 import type { Position } from '#contract/client/engine-client'
 import type { NamedCell } from './batch-assembly.ts'
 import { bytesOf, type ExtentCache, type PackSource } from './cache/extent-cache.ts'
@@ -17,11 +17,11 @@ export interface Area {
 }
 
 const MIB = 1024 * 1024
-/** Cells that are fetched together: all of a pack of the usual size. */
+/** Size of a prefetch window, which covers a whole pack of the default size. */
 const WINDOW_BYTES = 20 * MIB
-/** The next window is requested when a reader has fewer bytes than these before it. */
+/** The next window is requested when less than this is cached ahead of the reader. */
 const LEAD_BYTES = 8 * MIB
-/** Packs that nobody reads yet leave room for the windows of those that are being read. */
+/** Share of the prefetch budget for packs that nobody reads yet. The rest is reserved for active readers. */
 const EXPECTED_PART = 2 / 3
 
 export class OpenPack {
@@ -42,7 +42,7 @@ export class OpenPack {
     return { columns, from: this.directory.bandAt(from), to: this.directory.bandAt(to - 1) + 1 }
   }
 
-  /** The first bands of the area, as many as fit into `bytesMax`, and one in any case. */
+  /** The longest prefix of the area that fits in `bytesMax`, but at least one band. */
   beginningOf(area: Area, bytesMax: number): Area & { readonly bytes: number } {
     const { directory } = this
     let [to, bytes] = [area.from, 0]
@@ -55,7 +55,7 @@ export class OpenPack {
     return { ...area, to, bytes }
   }
 
-  /** The bands of `needed`. `rest` begins with them, and is what the reader will go on with. */
+  /** Loads the bands of `needed`, a prefix of `rest`, and prefetches from `rest`. */
   async load(needed: Area, rest: Area): Promise<LoadedBand[]> {
     const pieces = this.#piecesOf(needed)
     if (!pieces.every(({ index }) => this.#pieces.has(this.source, index))) this.#request(needed, rest)
@@ -77,7 +77,7 @@ export class OpenPack {
     return bands
   }
 
-  /** Fetches the first window of the area. False when there is no room for it now, or more urgent work. */
+  /** Prefetches the area's first window. False if the cache is full or there is more urgent work. */
   async fetchAhead(area: Area): Promise<boolean> {
     const window = this.beginningOf(area, WINDOW_BYTES)
     if (window.bytes > this.#extents.roomAhead(EXPECTED_PART)) return false
@@ -88,7 +88,7 @@ export class OpenPack {
     return await this.#pieces.get(this.source, this.directory.piece(index), decodeMarks)
   }
 
-  /** Requests a window, as far as there is room for it, unless the reader has enough before it. */
+  /** Requests a window within the prefetch budget, unless enough is already cached ahead of the reader. */
   #request(needed: Area, rest: Area): void {
     if (this.#missingOf(this.beginningOf(rest, LEAD_BYTES)).length === 0) return
     const window = this.beginningOf(rest, WINDOW_BYTES)

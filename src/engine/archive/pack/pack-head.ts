@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a pack says of itself, for a restore that has nothing but a listing of the archive.
+// The metadata embedded in a pack, which lets a restore work from an archive listing alone.
 import { crc32c } from '#base/binary/crc32c'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
@@ -23,10 +23,10 @@ export interface StoredHead {
   readonly facts: Omit<PackFacts, 'bytes' | 'directoryBytes' | 'directoryCrc'>
 }
 
-/** Head and directory of most packs are within so many bytes of the end, and one request is enough. */
+/** A suffix of this size holds the head and directory of most packs, so one request is enough. */
 const END_BYTES = 96 * 1024
 
-/** Rejects as `PackStore.read` does, with dataDamaged for an object that is no whole pack, and with dataVersion. */
+/** Rejects like `PackStore.read`, with dataDamaged for an invalid or truncated pack, or with dataVersion. */
 export async function readPackHead(store: PackStore, { name, bytes }: StoredObject): Promise<{ head: PackHead; facts: PackFacts }> {
   if (bytes < TRAILER_BYTES) throw damagedPack(name, `${bytes} bytes are too few for a pack`)
   const read = async (range: ByteRange): Promise<Buffer> => (await store.read(name, [range]))[0] as Buffer
@@ -39,7 +39,7 @@ export async function readPackHead(store: PackStore, { name, bytes }: StoredObje
   }
   const { directoryBytes, directoryCrc } = readTrailer(name, end)
   const offset = bytes - directoryBytes
-  if (offset < 0 || directoryBytes < TRAILER_BYTES) throw damagedPack(name, 'the length of its directory cannot be')
+  if (offset < 0 || directoryBytes < TRAILER_BYTES) throw damagedPack(name, 'its directory length is invalid')
   const directory = PackDirectory.decode(name, await checked('directory', { offset, length: directoryBytes - CRC_BYTES }, directoryCrc))
   const piece = directory.piece(directory.numbers.head)
   if (piece.offset + piece.length !== offset) throw damagedPack(name, 'it is not as long as its directory says')

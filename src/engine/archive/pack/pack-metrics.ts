@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What reading from archives costs, and what the cache saves.
+// Metrics of archive reads and the pack cache.
 import type { Counter, Metrics } from '#base/port/metrics'
 
 /** Where a piece of a pack was found. */
@@ -25,7 +25,7 @@ export function packMetrics(metrics: Metrics, cachedBytes: Readonly<Record<'memo
     pieces: { memory: pieces('memory'), disk: pieces('disk'), archive: pieces('archive') },
     cacheFaults: metrics.counter(
       'robustmq_archive_cache_faults_total',
-      'Pieces that the disk cache gave back damaged or not at all, and that were requested again.',
+      'Pieces fetched again because their copy in the disk cache was corrupt or unreadable.',
     ),
   }
 }

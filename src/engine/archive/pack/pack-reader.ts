@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads packs for all logs of a node, through one cache. Everything that it does shares a few milliseconds of each turn of the loop (D-933).
+// Reads packs for all logs of a node through one cache. All of its work shares a budget of a few milliseconds per event loop turn
+// (D-933).
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
@@ -29,7 +30,7 @@ import { checksumOf, runSteps, type Steps } from './steps.ts'
 
 export interface PackReaderPorts {
   readonly clock: Clock
-  /** One that rejects when it is full, rather than waits. Without it only memory is used. */
+  /** Must fail when full instead of waiting for space. Without a disk, the cache is in memory only. */
   readonly disk: Disk | undefined
   readonly metrics: Metrics
   readonly logger: Logger
@@ -38,18 +39,18 @@ export interface PackReaderPorts {
 const MIB = 1024 * 1024
 const DIRECTORIES_BYTES = 16 * MIB
 const PIECES_BYTES = 48 * MIB
-/** Cells that one page is made from, unless one band has more. */
+/** Bytes of cells loaded for one page, unless a single band is larger. */
 const PAGE_CELLS_BYTES = 2 * MIB
-/** Packs whose keys are remembered. What is cached of a pack that was forgotten is never found again, and leaves in its turn. */
+/** Packs with an assigned key range. Cached pieces of an evicted pack become unreachable and age out. */
 const PACKS_MAX = 32_768
-/** Keys for each pack: more than it has pieces. */
+/** Size of a pack's key range, which exceeds its number of pieces. */
 const PACK_KEYS = 2 ** 24
-/** The same announcement is ignored for so long: readers repeat it with every page. */
+/** Duplicate prefetch hints are ignored for this long, because readers repeat them with every page. */
 const EXPECTED_MS = 10_000
-/** And for so long after it could not be followed. */
+/** Delay before a refused prefetch may be retried. */
 const POSTPONED_MS = 100
 const EXPECTED_MAX = 8192
-/** Memory is given back when nothing has been read for at least so long. */
+/** The memory cache is cleared after this long without a read. */
 const IDLE_MS = 60_000
 
 export class PackReader implements PackReads {
@@ -58,20 +59,20 @@ export class PackReader implements PackReads {
   readonly #metrics: PackMetrics
   readonly #files: CacheFiles | undefined
   readonly #extents: ExtentCache
-  /** Apart from the other pieces, so that a reader of everything does not push them out. */
+  /** Cached separately, so that a full scan does not evict directories. */
   readonly #directories: PieceCache
   readonly #pieces: PieceCache
-  /** A reload may bring other stores. Each costs a few numbers. */
+  /** Never pruned: a reload may replace stores, but a lane is tiny. */
   readonly #lanes = new Map<PackStore, StoreLane>()
   readonly #keyBases = new Lru<string, number>(PACKS_MAX, () => 1)
-  /** Until when an announcement is ignored. */
+  /** The time until which each prefetch hint is ignored. */
   readonly #expected = new Lru<string, number>(EXPECTED_MAX, () => 1)
   #packCount = 0
   #state: 'new' | 'started' | 'stopped' = 'new'
   #idleTimer: Timer | undefined
   #usedMs = 0
 
-  /** `cacheBytes`: the limit of the files, asked for at each write. */
+  /** `cacheBytes` returns the disk cache limit, and is called on each write. */
   constructor({ clock, disk, metrics, logger }: PackReaderPorts, cacheBytes: () => number) {
     this.#clock = clock
     this.#share = new LoopShare(clock)
@@ -91,7 +92,7 @@ export class PackReader implements PackReads {
     await this.#files?.start()
   }
 
-  /** Removes the files. Reads that wait, and later ones, reject with `stopping`; requests under way are not waited for. */
+  /** Removes the cache files. Queued and later reads reject with `stopping`; in-flight requests are not awaited. */
   async stop(): Promise<void> {
     this.#state = 'stopped'
     this.#idleTimer?.cancel()
@@ -238,7 +239,7 @@ function* pageOf(directory: PackDirectory, bands: readonly LoadedBand[], request
   return { batches: yield* page.finish(), next: end }
 }
 
-/** Equal for equal filters. When it is equal for others, a reader waits for a request that could have been made earlier. */
+/** Hashes a filter set. A collision only skips a prefetch. */
 function fingerprintOf({ all, exact, wildcards }: FilterSet): number {
   let sum = all ? 1 : 0
   for (const filters of [exact, wildcards]) for (const filter of filters) sum = (sum + hashOf(filter)) | 0

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is asked of single packs.
+// Read operations on a single pack.
 import type { Position } from '#contract/client/engine-client'
 import type { PackStore } from '#contract/client/pack-store'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -11,12 +11,12 @@ export interface PlacedPack {
   readonly pack: Pack
 }
 
-/** Records in [from, to) whose topic matches. A packed record is wanted whole when any of its positions is. */
+/** Selects matching records in [from, to). A packed record that overlaps the range is returned whole. */
 export interface PageRequest {
   readonly filters: FilterSet
   readonly from: Position
   readonly to: Position
-  /** About so many are wanted. */
+  /** Soft limits on the page size. */
   readonly bytesMax: number
   readonly recordsMax: number
 }
@@ -24,20 +24,20 @@ export interface PageRequest {
 export interface Page {
   /** In order of position, with gaps, each stamped with the append time that its records had in the log. */
   readonly batches: readonly RecordBatch[]
-  /** Everything before it has been looked at. Above `from`, and not above `to`. */
+  /** Where to continue, in (from, to]. */
   readonly next: Position
 }
 
-/** All reject as `PackStore.read` does, and with dataDamaged, naming the object, for bytes that are not what was written. */
+/** Methods reject like `PackStore.read`, or with a dataDamaged error that names the corrupt object. */
 export interface PackReads {
   /** `from` and `to` lie within the pack. */
   read(placed: PlacedPack, request: PageRequest): Promise<Page>
-  /** A reader with these filters is about to come to the pack. Begins to get what it will need, unless there is more urgent work; failures are left to the read. */
+  /** Hints that a reader with these filters will reach the pack soon. Best effort: failures surface in the later read. */
   expect(placed: PlacedPack, filters: FilterSet): void
-  /** The records that have one of these positions, which ascend. */
+  /** Reads the records at the given ascending positions. */
   fetch(placed: PlacedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]>
   /** Where to begin in order to miss no record appended at or after `timeMs`; up to a tenth of a second of earlier records may come first. */
   positionAt(placed: PlacedPack, timeMs: number): Promise<Position>
-  /** Reads the directory from the archive itself, whatever is cached, and checks it. */
+  /** Verifies the pack's directory in the archive, bypassing the cache. */
   confirm(placed: PlacedPack): Promise<void>
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes the bytes of a pack from batches of a log, in short steps. `format/pack-directory.ts` has the grammar.
+// Encodes batches as a pack, in short steps. `format/pack-directory.ts` has the grammar.
 import { ByteCopier } from '#base/binary/byte-copier'
 import { writeVarint, zigzag } from '#base/binary/varint'
 import { LoopShare } from '#base/pace/loop-share'
@@ -86,7 +86,7 @@ function* measureCells(records: Survey, numbers: PieceNumbers, lengths: Float64A
   return pieces
 }
 
-/** `ends`: how far each piece is filled. */
+/** `ends` holds the write offset of each piece. */
 function* fillCells(
   batches: readonly RecordBatch[],
   records: Survey,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Merges the cells of a band in the order of the log, and makes batches of the wanted records: one for each append time.
+// Merges the cells of a band into log order, and batches the matching records by append time.
 import type { Position } from '#contract/client/engine-client'
 import { positionsAt, type RecordBatch } from '#contract/record/record-batch'
 import { BatchAssembly, type NamedCell } from './batch-assembly.ts'
@@ -12,7 +12,7 @@ export interface LoadedBand {
   readonly cells: readonly NamedCell[]
 }
 
-/** Records that a page looks at in one step. A batch counts as several. */
+/** Records scanned per step. Building a batch counts as BATCH_RECORDS. */
 const STEP_RECORDS = 4 * STEP_ITEMS
 const BATCH_RECORDS = 8
 
@@ -20,20 +20,19 @@ export class PageBuilder {
   readonly #base: Position
   readonly #assembly: BatchAssembly
   readonly #batches: RecordBatch[] = []
-  /** Of the page so far. */
   #bytes = 0
   #positionCount = 0
-  /** What is left of the step under way. */
+  /** Remaining budget of the current step. */
   #recordsLeft = STEP_RECORDS
   #stepEndBytes = STEP_BYTES
 
-  /** `base`: what the position deltas of the pack count from. */
+  /** `base` is the origin of the pack's position deltas. */
   constructor(base: Position) {
     this.#base = base
     this.#assembly = new BatchAssembly(base)
   }
 
-  /** Takes what the request wants of a band. Returns where to go on when the page is full before the band ends. */
+  /** Adds a band's matching records. Returns the position to resume from if the page fills first. */
   *merge(band: LoadedBand, request: PageRequest): Steps<Position | undefined> {
     const merge = new CellMerge(band.cells, request.from - this.#base)
     for (;;) {
@@ -49,7 +48,7 @@ export class PageBuilder {
     }
   }
 
-  /** Takes the records of a band that have one of the positions, which ascend. */
+  /** Adds a band's records at the given ascending positions. */
   *pick(band: LoadedBand, positions: readonly Position[]): Steps<void> {
     let takenTo = Number.NEGATIVE_INFINITY
     for (const position of positions) {
@@ -95,12 +94,12 @@ export class PageBuilder {
   }
 }
 
-/** Stands at the record with the lowest position among those that some cells have left. A heap of plain numbers: it is asked for every record. */
+/** A k-way merge of cells by position. The heap holds plain numbers, because it is updated for every record. */
 class CellMerge {
   readonly #cells: readonly NamedCell[]
-  /** For each cell, the record that it stands at. */
+  /** Index of each cell's current record. */
   readonly #indexes: number[]
-  /** For each cell: the position delta of that record times the number of cells, plus the number of the cell. Infinity at its end. */
+  /** One key per cell: position delta * cell count + cell index, or Infinity when the cell is exhausted. */
   readonly #heap: Float64Array
   #cell = 0
   /** Position delta of the record; Infinity after the last. */
@@ -120,7 +119,7 @@ class CellMerge {
     return this.#cells[this.#cell] as NamedCell
   }
 
-  /** Of the record in its cell. */
+  /** Index of the current record in its cell. */
   get index(): number {
     return this.#indexes[this.#cell] as number
   }

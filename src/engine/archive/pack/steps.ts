@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Long work as a generator that yields between short steps, so that it takes only its share of each turn of the loop.
+// Runs long work as a generator of short steps, within a time budget per event loop turn.
 
 import { crc32c } from '#base/binary/crc32c'
 import type { LoopShare } from '#base/pace/loop-share'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads of a log whose older records are in archives. Before the local start of the log, packs alone are read. From there to where this replica has thinned it, a record may be
-// local, in a pack, or both, so they are merged. After that the replica has everything.
+// Reads a log whose older records are archived. Before the local start, only packs are read. From there to `thinnedTo`, a record may
+// be local, archived or both, so the sources are merged. Everything later is local.
 //
 // Local records are read first and packs afterwards: a record that leaves the disk in between is in a pack by then.
 import { must } from '#base/assert'
@@ -17,14 +17,14 @@ import type { ArchiveContext } from '../archive-context.ts'
 import { type LeftOut, mergeRecords } from '../merge-records.ts'
 import type { Page, PageRequest } from '../pack/pack-reads.ts'
 
-/** Packs that a reader is announced to, beyond the one that it is in. */
+/** Packs to prefetch beyond the current one. */
 const PACKS_AHEAD = 16
 const RECENT_MAX = 4
 const ALL = Number.POSITIVE_INFINITY
 
 type Request = Omit<ReadRequest, 'log'>
 
-/** Of a log from which readers with these filters have to read packs at or after `from`, the series that concern them. Empty when the replica has all that they want. */
+/** The series that a reader with these filters needs from `from` on. Empty if all its records are local. */
 export function seriesFor(machine: StripeMachine, filters: FilterSet, from: Position): readonly Series[] {
   if (from >= Math.max(machine.start, machine.archive.thinnedTo)) return []
   return machine.archive.series.filter(
@@ -32,15 +32,15 @@ export function seriesFor(machine: StripeMachine, filters: FilterSet, from: Posi
   )
 }
 
-/** From here on this replica has all that these series have. */
+/** The position from which every record of these series is also local. */
 export const localFrom = (machine: StripeMachine, all: readonly Series[]): Position =>
   Math.min(Math.max(machine.start, machine.archive.thinnedTo), Math.max(0, ...all.map(({ progress }) => progress.end)), machine.end)
 
-/** All reject with notReady while an archive that is needed fails, and with dataDamaged. */
+/** Methods reject with notReady while a needed archive is failing, or with dataDamaged. */
 export class ArchivedReads {
   readonly #context: ArchiveContext
   readonly #unpacker: Unpacker
-  /** The packs that were looked up last, the newest first. A series has another progress after every change. */
+  /** Recent pack lookups, newest first. Keyed by the progress object, which every change to the series replaces. */
   readonly #recent = new WeakMap<SeriesProgress, readonly { readonly from: Position; readonly packs: readonly Pack[] }[]>()
 
   constructor(context: ArchiveContext, unpacker: Unpacker) {
@@ -57,7 +57,7 @@ export class ArchivedReads {
     return withoutKeptLoss(machine, filters, from, await machine.replacement.read(() => this.#readMerged(machine, filters, request)))
   }
 
-  /** Packs have no index of keys: the records of the topic are looked through. */
+  /** Packs have no key index, so this scans the topic's records. */
   async readKey(machine: StripeMachine, request: Omit<KeyReadRequest, 'log'>, isIndexed: boolean): Promise<ReadResult> {
     const { topic, key, from, bytesMax } = request
     const filters = new FilterSet([topic])
@@ -114,7 +114,7 @@ export class ArchivedReads {
     }
   }
 
-  /** Reads on in the first pack that has something at or after `wanted.from`. */
+  /** Reads a page from the first pack that ends after `wanted.from`. */
   async #readSeries(machine: StripeMachine, series: Series, wanted: PageRequest): Promise<Page> {
     const { access, archives, packs } = this.#context
     const [pack, ...later] = await this.#packsAfter(machine, series, Math.max(wanted.from, series.progress.start))
@@ -128,7 +128,7 @@ export class ArchivedReads {
     return page.next < pack.to ? page : { batches: page.batches, next: Math.min(wanted.to, later[0]?.from ?? wanted.to) }
   }
 
-  /** A reader takes a pack in hundreds of pages, so the store is not asked for each. */
+  /** Caches the lookup, because reading one pack takes hundreds of pages. */
   async #packsAfter(machine: StripeMachine, { id, progress }: Series, position: Position): Promise<readonly Pack[]> {
     const recent = this.#recent.get(progress) ?? []
     const known = recent.find(({ from, packs }) => from <= position && position < (packs[0]?.to ?? ALL))
@@ -157,7 +157,7 @@ export class ArchivedReads {
     return batches
   }
 
-  /** Records of removed topics, and those past the age of their topic, stay in their pack until all of it goes. */
+  /** Hides expired records and those of deleted topics, which remain until their whole pack is dropped. */
   #hiddenIn({ archive }: StripeMachine): LeftOut {
     const plan = this.#context.plan()
     const nowMs = this.#context.clock.realtime()
@@ -176,20 +176,23 @@ const EVERYTHING = new FilterSet('all')
 const isArchived = (machine: StripeMachine, filters: FilterSet, from: Position): boolean =>
   from < localFrom(machine, seriesFor(machine, filters, from))
 
-/** A replica that has started again does not know whose records have left the beginning of its log, and tells every reader of a loss. Of archived topics it is known that there is none. */
+/**
+ * Clears a false loss report. A restarted replica does not know which topics were trimmed from its log and reports a loss to every
+ * reader, but archived topics have lost nothing.
+ */
 function withoutKeptLoss({ archive }: StripeMachine, filters: FilterSet, from: Position, result: ReadResult): ReadResult {
   if (result.from <= from || !archive.keeps(filters, from, result.from)) return result
   const { lost: _, ...rest } = result
   return { ...rest, from }
 }
 
-/** What retention has removed of matching topics that have no archive, as far as that is known. */
+/** Counts the known retention losses of matching topics that are not archived. */
 function removedOfOthers({ stored, archive }: StripeMachine, filters: FilterSet, from: Position, to: Position): number {
   const others = { matches: (topic: string) => filters.matches(topic) && !archive.takes(topic) }
   return must(stored, 'a log with archives is stored').removed.count(others, from, to)
 }
 
-/** What a reader that comes from `from` has missed before `first`. Of packs that have expired, no more is known than their positions. */
+/** The reader's loss in [from, first). For expired packs only the position range is known. */
 function lossBefore(
   machine: StripeMachine,
   filters: FilterSet,

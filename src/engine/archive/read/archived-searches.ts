@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries searches of a log on into its archives. Each is given what the search of the local records has found.
+// Extends log searches into archives. Each method takes the result of the local search.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
@@ -29,13 +29,13 @@ export class ArchivedSearches {
   /** As `EngineClient.positionAt`. */
   async positionAt(machine: StripeMachine, timeMs: number, local: Position): Promise<Position> {
     const all = seriesFor(machine, EVERYTHING, 0)
-    // Not where the series end: up to here the local search may have had no record to go by.
+    // This bound may exceed the end of the series: eviction makes the local search unreliable up to here.
     const to = Math.min(Math.max(machine.start, machine.archive.thinnedTo), machine.end)
     if (all.length === 0 || local > to) return local
     return await machine.replacement.read(async () => {
-      // The local search ends at the beginning of a stretch that has left the disk, however old its records are.
+      // The local search stops at the start of an evicted range, whatever the age of its records.
       const { log } = must(machine.stored, 'a log with archives is stored')
-      // From the tail it gives the position of a batch, which may lie inside a chunk.
+      // A result from the tail is a batch position, which may lie inside a chunk.
       const [chunk] = await log.chunks(await log.chunkBaseAt(local), to, 1)
       // A packed record may have the time of the first record of its chunk.
       const found = await Promise.all(all.map((series) => this.#positionIn(machine, series, timeMs - CHUNK_SPAN_MS_MAX, to)))
@@ -81,7 +81,7 @@ export class ArchivedSearches {
     return await access.read(machine.log, series, pack, (placed) => packs.positionAt(placed, timeMs))
   }
 
-  /** Of a log of one topic, whose series follow each other: the packs with records that have left the disk. */
+  /** Yields the packs that hold evicted records. Only for a dedicated log, whose series are consecutive. */
   async *#packsGone(machine: StripeMachine): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
     const list = new PackList(this.#context.kv, machine)
     for (const series of seriesFor(machine, EVERYTHING, machine.oldest))

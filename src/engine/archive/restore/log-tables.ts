@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a snapshot in an archive has of each log: its series and packs, its trim, its topics and its state, as pairs of the store. No records, and nothing about their writers:
-// sequences and producers of an hour ago would make a new cluster refuse what is new (D-952).
+// The per-log state in an archive snapshot: series, packs, trim position, topics and log state. Records are excluded. So are sequences
+// and producers, whose stale state would make the restored cluster reject new messages (D-952).
 
 import { readUint64 } from '#base/binary/bytes'
 import { pagesOf } from '#base/collection/kv-pages'
@@ -16,7 +16,7 @@ import { TrimTable } from '../../log/state/trim-table.ts'
 import { decodeState, isWithin, keysFromLog, kindOfKey, LogKeys, logOfKey, topicNameOf } from '../../log/store/key-layout.ts'
 import { parsePackName } from '../pack-name.ts'
 
-/** To catch up costs a round of heartbeats and a synced write for each log, and there may be thousands. */
+/** Catching up costs a heartbeat round and a synced write per log, and there may be thousands of logs. */
 const LOGS_AT_ONCE = 32
 
 export interface KnownSeries {
@@ -25,7 +25,7 @@ export interface KnownSeries {
   packs: Pack[]
 }
 
-/** One log, as a snapshot knows it. */
+/** One log's state, decoded from a snapshot. */
 export class KnownLog {
   readonly log: LogId
   readonly keys: LogKeys
@@ -36,7 +36,7 @@ export class KnownLog {
   readonly series = new Map<number, KnownSeries>()
   /** Table rows that are restored unchanged. */
   readonly rows: KvPair[] = []
-  /** That had local records. */
+  /** Topics that had local records. */
   readonly topics: string[] = []
 
   constructor(log: LogId) {
@@ -46,7 +46,7 @@ export class KnownLog {
   }
 }
 
-/** `catchUp` resolves when the store has all that was committed to some of the logs. */
+/** `catchUp` resolves when the store has everything committed to the given logs. */
 export async function* logTablePairs(
   kv: Kv,
   logs: readonly LogId[],
@@ -59,14 +59,14 @@ export async function* logTablePairs(
   }
 }
 
-/** Reads those pairs back, in the order in which they were written. */
+/** Decodes the output of `logTablePairs`, which must arrive in order. */
 export class KnownLogs {
   readonly logs = new Map<LogId, KnownLog>()
   /** The clusters that have made the packs. */
   readonly owners = new Set<string>()
   readonly #range = keysFromLog(0)
 
-  /** Passes over pairs that are of no log. Throws dataDamaged and dataVersion. */
+  /** Ignores pairs that belong to no log. Throws dataDamaged and dataVersion. */
   take(pair: KvPair): void {
     const { key, value } = pair
     if (!isWithin(key, this.#range)) return
@@ -78,7 +78,7 @@ export class KnownLogs {
     else if (isWithin(key, known.keys.topics)) known.topics.push(topicNameOf(key))
   }
 
-  /** A log of which the snapshot has nothing is empty. */
+  /** A log that the snapshot lacks is empty. */
   of(log: LogId): KnownLog {
     const known = this.logs.get(log) ?? new KnownLog(log)
     this.logs.set(log, known)
@@ -131,5 +131,5 @@ async function* pairsOf(kv: Kv, range: KvRange): AsyncGenerator<readonly KvPair[
   }
 }
 
-/** A pair that is read is a view of a whole part of the snapshot. */
+/** Copies a pair, which would otherwise keep a whole snapshot part in memory. */
 const copyOf = ({ key, value }: KvPair): KvPair => ({ key: Buffer.from(key), value: Buffer.from(value) })

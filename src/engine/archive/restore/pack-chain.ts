@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the packs by which a series went on after a snapshot, from the names of the objects and their heads.
+// Finds the packs added to a series after a snapshot, from object names and pack heads.
 //
-// Every pack holds committed records, also one that its log never accepted. Such an orphan overlaps those that were accepted. The chain is followed from its end: a pack
-// names where the accepted pack before it ends, so only the last one can be an orphan, and that overlaps nothing (D-953).
+// Every pack holds committed records, even an orphan that its log never accepted, but orphans overlap accepted packs. The chain is
+// followed backwards: each pack records where its accepted predecessor ends, so only the last one can be an orphan, and it overlaps
+// nothing (D-953).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
@@ -21,26 +22,26 @@ export interface Stretch {
 export interface PackChain {
   /** Ascending, and none overlaps another. */
   readonly packs: readonly Pack[]
-  /** Of the last pack. */
+  /** Head of the last pack. */
   readonly head: PackHead | undefined
-  /** Stretches that had a pack, which is gone or damaged. */
+  /** Ranges whose pack is missing or corrupt. */
   readonly gaps: readonly Stretch[]
-  /** What is wrong with the objects that could not be used, a sentence for each. */
+  /** One error message per unusable object. */
   readonly damage: readonly string[]
 }
 
 export type HeadReader = (object: StoredObject) => Promise<{ readonly head: PackHead; readonly facts: PackFacts }>
 
-/** `listed`: objects of one series. What they have before `known` is left out. Rejects as `readHead` does, but for objects that are damaged or gone. */
+/** Chains the objects of one series from position `known` on. Skips missing and corrupt objects; other errors of `readHead` propagate. */
 export async function followChain(listed: readonly ListedPack[], known: Position, readHead: HeadReader): Promise<PackChain> {
   const byEnd = listed.filter(({ to }) => to > known).sort((a, b) => a.to - b.to)
   const packs: Pack[] = []
   const gaps: Stretch[] = []
   const damage: string[] = []
-  /** Those that reach into a pack which is taken. Of use only where the pack before that one is missing. */
+  /** Packs that overlap a chained pack. Used only if that pack's predecessor is missing. */
   const overlapping: ListedPack[] = []
   let last: PackHead | undefined
-  /** From here on the chain is found. */
+  /** The chain is complete from this position on. */
   let reach = byEnd.at(-1)?.to ?? known
   while (reach > known) {
     while ((byEnd.at(-1)?.to ?? known) > reach) overlapping.push(byEnd.pop() as ListedPack)

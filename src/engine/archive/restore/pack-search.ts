@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Brings the series of a snapshot up to what the archives hold now: packs that were made since are added, and those that are gone are struck out. Only reads.
+// Reconciles a snapshot's series with the archives, adding newer packs and removing missing ones. Never writes to an archive.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
@@ -16,18 +16,18 @@ type Place = Pick<Archive, 'name' | 'store'>
 
 export interface PackSearch {
   readonly archives: readonly Place[]
-  /** Of the cluster that is restored. */
+  /** Object name prefix of the cluster being restored. */
   readonly owner: string
-  /** Whether the new cluster has a log of this number that stores records. */
+  /** Whether the new cluster has a stored log with this id. */
   hasLog(log: LogId): boolean
 }
 
 /** What the new cluster cannot read. */
 export type PackLoss =
-  /** Packs that were there, and are gone or damaged. */
+  /** Packs that are now missing or corrupt. */
   | ({ readonly kind: 'gone'; readonly archive: string; readonly log: LogId } & Stretch)
   | { readonly kind: 'damaged'; readonly archive: string; readonly reason: string }
-  /** Packs of a log that the snapshot does not know. `filters`: of the topics that may be in them. */
+  /** Packs of a log that the snapshot lacks. `filters` match the topics that they may contain. */
   | {
       readonly kind: 'unknown-log'
       readonly archive: string
@@ -35,16 +35,16 @@ export type PackLoss =
       readonly packs: number
       readonly filters: readonly string[]
     }
-  /** Its packs stay listed, and those that were made after the snapshot are not found. */
+  /** An unconfigured archive. Its packs stay listed, but any newer than the snapshot are not found. */
   | { readonly kind: 'no-archive'; readonly archive: string }
 
 export interface PacksFound {
-  /** Made after the snapshot, and taken. */
+  /** Number of packs found that are newer than the snapshot. */
   readonly later: number
   readonly losses: readonly PackLoss[]
 }
 
-/** Changes `known`. Rejects as the stores do. */
+/** Updates `known` in place. Store errors propagate. */
 export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }: PackSearch): Promise<PacksFound> {
   const losses: PackLoss[] = []
   const used = new Set([...known.logs.values()].flatMap(({ series }) => [...series.values()].map(({ definition }) => definition.archive)))
@@ -66,7 +66,7 @@ export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }:
   return { later, losses }
 }
 
-/** Whether a snapshot is of a cluster that was made from the one of this owner, and that one has packed nothing since. Rejects as the stores do. */
+/** Whether the snapshot's cluster was restored from cluster `owner`, and `owner` has archived nothing since. Store errors propagate. */
 export async function continuesPacks(known: KnownLogs, archives: readonly Place[], owner: string): Promise<boolean> {
   if (!known.owners.has(owner)) return false
   for (const { store } of archives)
@@ -100,7 +100,7 @@ function bySeries(listed: readonly ListedPack[]): Iterable<readonly ListedPack[]
   return groups.values()
 }
 
-/** A reader would wait for ever for a pack that is listed and absent. Neighbours that are absent are one loss. */
+/** Unlists missing packs, which would block readers forever. Adjacent missing packs are reported as one loss. */
 async function strikeAbsent(known: KnownLog, { name, store }: Place, sizes: ReadonlyMap<string, number>): Promise<readonly PackLoss[]> {
   const gone: Stretch[] = []
   for (const series of known.series.values()) {
@@ -119,7 +119,7 @@ async function strikeAbsent(known: KnownLog, { name, store }: Place, sizes: Read
   return gone.map((stretch) => ({ kind: 'gone', archive: name, log: known.log, ...stretch }))
 }
 
-/** A listing may lag. */
+/** Checks an unlisted pack directly, because listings may be stale. */
 async function isReadable(store: PackStore, { name, bytes }: Pack): Promise<boolean> {
   try {
     await store.read(name, [{ offset: bytes - 1, length: 1 }])
@@ -130,14 +130,14 @@ async function isReadable(store: PackStore, { name, bytes }: Pack): Promise<bool
   }
 }
 
-/** Adds to a series what it has got since the snapshot. One that began since is made of what its packs say. */
+/** Adds the packs written since the snapshot. A newer series is reconstructed from its pack heads. */
 async function extend(known: KnownLog, { name: archive, store }: Place, objects: readonly ListedPack[]): Promise<PackChain> {
   const { series: id } = objects[0] as ListedPack
   const old = known.series.get(id)
-  // What is left of a series that was closed or forgotten has expired, or was never accepted.
+  // Leftover objects of a closed or removed series are expired or orphaned.
   const isOver = old === undefined ? id < known.nextSeries : !old.progress.isOpen || old.definition.archive !== archive
   const chain = await followChain(isOver ? [] : objects, old?.progress.end ?? 0, (object) => readPackHead(store, object))
-  // Also the positions of a damaged pack were used.
+  // Positions of corrupt packs must not be reused either.
   if (!isOver) for (const { to } of objects) known.end = Math.max(known.end, to)
   const [first, last] = [chain.packs[0], chain.packs.at(-1)]
   if (first === undefined || last === undefined) return chain

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A log of a new cluster: it has no local records, begins behind every position that is known to have been used, and lists the packs of the old one.
+// A log restored from an archive. It has no local records, starts after every position known to be used, and lists the old cluster's
+// packs.
 
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -10,7 +11,7 @@ import { encodeState } from '../../log/store/key-layout.ts'
 import type { KnownLog, KnownSeries } from './log-tables.ts'
 import type { Stretch } from './pack-chain.ts'
 
-/** Index of the Raft log that the state of a restored log has come to. */
+/** Applied Raft index of a restored log. */
 export const RESTORED_INDEX = 1
 const PAGE_PAIRS = 1000
 
@@ -23,12 +24,12 @@ export class RestoredLog {
   readonly packs: number = 0
   /** Append time of the newest record in its packs; undefined without packs. */
   readonly newestMs: number | undefined
-  /** Stretches that the old log had, and that their archive had not got yet. */
+  /** Ranges of the old log that had not been archived yet. */
   readonly unpacked: readonly ({ readonly archive: string } & Stretch)[]
   /** Topics that had stored messages, and no archive. */
   readonly topicsLost: readonly string[]
   readonly #known: KnownLog
-  /** Ids of the series that go on: for each archive the last one, unless it was closed. */
+  /** Ids of the series that stay open: the last one of each archive, unless it was closed. */
   readonly #open: ReadonlySet<number>
 
   constructor(known: KnownLog) {
@@ -53,7 +54,7 @@ export class RestoredLog {
     this.topicsLost = known.topics.filter((topic) => !selections.some((selection) => selection.takes(topic)))
   }
 
-  /** All that the store has of it. */
+  /** The key-value pairs to write to the store. */
   *pages(): Generator<readonly KvPair[], void> {
     const { keys, archiveKeys, series, rows } = this.#known
     const { end } = this
@@ -72,7 +73,7 @@ export class RestoredLog {
     }
   }
 
-  /** A series that goes on reaches over what was lost, so that readers pass it as they pass records of other topics (D-954). */
+  /** An open series is extended over the lost range, so that readers skip it like records of other topics (D-954). */
   #progressOf(id: number, { progress, packs }: KnownSeries): SeriesProgress {
     const isOpen = this.#open.has(id)
     const sum = (field: 'bytes' | 'records'): number => packs.reduce((total, pack) => total + pack[field], 0)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One log as a sole survivor has it: its stored state and the Raft entries that were not applied yet. No engine runs meanwhile.
+// Offline access to a log on a cluster's sole surviving node: its stored state and unapplied Raft entries.
 
 import type { Kv } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What waits for the next pack of a series, as the index of the log tells it: no record is read. Each chunk is looked at once, and none after a pack is full.
+// Measures the unarchived records of a series from the log's index, without reading them. Each chunk is scanned once, and scanning
+// stops at a full pack.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import type { Series } from '../../log/archived/series.ts'
@@ -8,12 +9,12 @@ import type { StripeMachine } from '../../log/stripe-machine.ts'
 import { sharesOf } from '../../log/topic/topic-share.ts'
 
 const CHUNKS_STEP = 64
-/** Records that wait keep all later ones on the disk, whatever their topics: no more than so many times the bytes of a pack. */
+/** Unarchived records pin all later records on disk. A pack is due once the pinned bytes reach this many pack sizes. */
 const HELD_PACKS = 8
-/** A pack has the positions of its records as distances, which have 31 bits. */
+/** Packs store positions as 31-bit deltas. */
 const POSITIONS_MAX = 2 ** 30
 
-/** The position before which earlier series have the records of a topic, or an operator has removed them; Infinity for a topic that the series does not take. */
+/** A topic's records before this position are already archived or deleted. Infinity if the series excludes the topic. */
 export function packedBefore({ archive, tables }: StripeMachine, series: Series, topic: string): Position {
   if (!series.selection.takes(topic)) return Number.POSITIVE_INFINITY
   let before = tables.topicDeletions.pending.get(topic) ?? 0
@@ -24,19 +25,18 @@ export function packedBefore({ archive, tables }: StripeMachine, series: Series,
 }
 
 export class Backlog {
-  /** Where the series ended when this was begun. */
+  /** End of the series when the scan started. */
   readonly from: Position
-  /** Where the first chunk begins that has something for the series, and its append time; undefined while there is none. */
+  /** Start and append time of the first chunk with records for the series, if any. */
   first: { readonly position: Position; readonly timeMs: number } | undefined
-  /** Everything before it has been looked at. */
+  /** End of the scanned range. */
   to: Position
-  /** Of the records that wait. */
+  /** Size of the records to archive. */
   bytes = 0
-  /** Of all records that were looked at. */
   lookedBytes = 0
   readonly #machine: StripeMachine
   readonly #series: Series
-  /** Of all records from `first` on. */
+  /** Size of all records from `first` on. */
   #heldBytes = 0
 
   constructor(machine: StripeMachine, series: Series) {
@@ -50,7 +50,7 @@ export class Backlog {
     return this.bytes >= packBytes || this.#heldBytes >= HELD_PACKS * packBytes || positions >= POSITIONS_MAX
   }
 
-  /** Looks at what has been stored since. One call at a time. */
+  /** Scans newly stored chunks. Calls must not overlap. */
   async update(packBytes: number, stopped: () => boolean): Promise<void> {
     const { log } = must(this.#machine.stored, 'a log with archives is stored')
     const end = this.#machine.tail.storedEnd

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes one pack: reads its records, puts it into the archive, and then proposes it to the group of its log. Until that has accepted it, the object counts for nothing.
+// Builds one pack, uploads it and proposes it to the log's Raft group. The object is not part of the log until the group accepts it.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { backoffMs } from '#base/pace/backoff'
@@ -23,13 +23,13 @@ import type { Sweeper } from './sweeper.ts'
 const READ_BYTES = 256 * 1024
 const STAMP_BYTES = 6
 const RETRY_BACKOFF = { initialMs: 500, maxMs: 15_000 }
-/** While it waits to try again, it is asked so often whether the pack is still wanted. */
+/** How often a retry delay checks for cancellation. */
 const STEP_MS = 250
 
 export class Packer {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
-  /** Since the start, of the packs that were accepted. */
+  /** Totals of accepted packs since the node started. */
   readonly written = { packs: 0, bytes: 0 }
 
   constructor(context: ArchiveContext, sweeper: Sweeper) {
@@ -38,8 +38,8 @@ export class Packer {
   }
 
   /**
-   * Packs about `bytesMax` of what a series takes in a range; it takes nothing between its end and there. Goes on as long as the archive fails. Resolves with whether the
-   * series has grown. Rejects when the local records can't be read, or the group can't be asked.
+   * Packs about `bytesMax` from `range`, retrying while the archive fails. The series must select nothing between its end and the
+   * range. Resolves with whether the series grew. Rejects if local records are unreadable or the group is unavailable.
    */
   async pack(stripe: Stripe, series: Series, range: Range, bytesMax: number): Promise<boolean> {
     const { clock, random, probe, owner, isStopping } = this.#context
@@ -67,7 +67,7 @@ export class Packer {
     return isAccepted
   }
 
-  /** The same bytes under the same name until they are there, so that lost answers leave one object. False when the pack is not wanted any more. */
+  /** Retries with the same name and bytes, so that lost responses leave a single object. False if cancelled. */
   async #put(archive: string, name: string, parts: readonly Buffer[], isWanted: () => boolean): Promise<boolean> {
     const { access, clock, random } = this.#context
     for (let retry = 0; isWanted(); retry++) {
@@ -83,7 +83,7 @@ export class Packer {
   }
 }
 
-/** The records for a pack, and the position up to which they are all there are. */
+/** Reads the records for a pack. `to` is the end of the range covered. */
 async function gather(
   machine: StripeMachine,
   series: Series,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides when the logs that this node leads get their next pack. Each archive is written to on its own, so one that hangs holds up no other.
+// Schedules packs for the logs that this node leads. Archives are written independently, so a hung one blocks no other.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { Slots } from '#base/pace/slots'
@@ -12,13 +12,13 @@ import type { ArchiveContext } from '../archive-context.ts'
 import { Backlog } from './backlog.ts'
 import type { Packer } from './packer.ts'
 
-/** Packs that are made for one archive at a time. Each is in memory twice. */
+/** Concurrent packs per archive. Each needs twice its size in memory. */
 const PACKS_AT_ONCE = 2
-/** A short `keep_local`, or a replica that is short of room, shortens the time that records wait for their pack, but not below this. */
+/** Lower bound on the pack age when a short `keep_local` or low disk space reduces it. */
 const AGE_MS_MIN = 5_000
-/** While a replica is short of room, a log takes nothing new when records have waited so long for their pack. */
+/** While a replica is low on disk space, a backlog of this age blocks appends. */
 const OVERDUE_MS = 2 * AGE_MS_MIN
-/** A series that takes nothing of what its log gets follows it in steps, since each is an entry. */
+/** How often a series advances over records that it excludes. Each advance costs a Raft entry. */
 const FOLLOW_MS = 10_000
 
 /** An open series of a log that is led here. */
@@ -26,15 +26,15 @@ interface Work {
   readonly stripe: Stripe
   readonly series: Series
   backlog: Backlog
-  /** Of the log, when the backlog was begun. */
+  /** The log's replacement count when the backlog scan started. */
   replacements: number
   /** Monotonic. */
   extendedAtMs: number
-  /** It is being surveyed, waits for its turn, or is being packed. */
+  /** The series is being scanned, queued or packed. */
   isBusy: boolean
-  /** What is before it is packed without waiting for more. */
+  /** Records before this position are packed immediately. */
   urgentTo: Position
-  /** A node that keeps the records of the log is short of room. */
+  /** A node that stores the log is low on disk space. */
   isPressed: boolean
 }
 
@@ -47,24 +47,24 @@ export class Packing {
   readonly #slots = new Map<string, Slots>()
   readonly #underWay = new Set<Promise<void>>()
 
-  /** `onDamage`: local records from there on could not be read. */
+  /** `onCorruption` reports unreadable local records. */
   constructor(context: ArchiveContext, packer: Packer, onDamage: (log: LogId, position: Position) => void) {
     this.#context = context
     this.#packer = packer
     this.#onDamage = onDamage
   }
 
-  /** Append time of the oldest record that waits for a pack of the series; undefined when none does, or the log is led elsewhere. */
+  /** Append time of the oldest unarchived record. Undefined without a backlog, or on a follower. */
   waitingSinceMs(series: Series): number | undefined {
     return this.#works.get(series)?.backlog.first?.timeMs
   }
 
-  /** Of the records that wait for the next pack of the series; those behind a full pack are not counted. */
+  /** Unarchived bytes, capped at about one pack. */
   waitingBytes(series: Series): number {
     return this.#works.get(series)?.backlog.bytes ?? 0
   }
 
-  /** What a log has before `to` is packed without waiting for more, if it is led here. */
+  /** Packs the records before `to` immediately, if this node leads the log. */
   urge(stripe: Stripe, to: Position): void {
     for (const series of stripe.leading ? stripe.machine.archive.series : []) {
       if (!series.progress.isOpen) continue
@@ -73,7 +73,7 @@ export class Packing {
     }
   }
 
-  /** Begins what is due, and does not wait for it. `fullNodes`: their disks are nearly full. */
+  /** Starts due work in the background. `fullNodes` are low on disk space. */
   look(fullNodes: readonly NodeId[]): void {
     const current = new Set<Series>()
     for (const stripe of this.#context.logs.all) {
@@ -92,12 +92,12 @@ export class Packing {
     for (const [series, { isBusy }] of this.#works) if (!isBusy && !current.has(series)) this.#works.delete(series)
   }
 
-  /** For a node that stops. */
+  /** Waits for in-flight work at shutdown. */
   async ended(): Promise<void> {
     await Promise.all(this.#underWay)
   }
 
-  /** A follower does not know how old the records are that wait, and takes them to be overdue: so it lets nothing through in the moment in which it begins to lead. */
+  /** A follower does not know the backlog's age and assumes it is overdue, so that no appends slip through when it becomes leader. */
   #isOverdue({ machine, leading }: Stripe, series: Series): boolean {
     const { isOpen, end } = series.progress
     if (!isOpen || end >= machine.tail.storedEnd) return false
@@ -134,13 +134,13 @@ export class Packing {
     this.#underWay.add(underWay)
   }
 
-  /** The next look tries again. */
+  /** The next poll retries. */
   #failed({ stripe, series, backlog }: Work, error: unknown): void {
     const { log, isAbandoned } = stripe.machine
     if (isAbandoned) return
     if (!isPlatformError(error)) throw error
     if (error.code === ERROR_CODES.dataDamaged) this.#onDamage(log, backlog.first?.position ?? backlog.to)
-    this.#context.logger.log('debug', 'no pack is made for now', { log, archive: series.archive, reason: error.message })
+    this.#context.logger.log('debug', 'packing failed; will retry', { log, archive: series.archive, reason: error.message })
   }
 
   async #catchUp(work: Work): Promise<void> {
@@ -164,7 +164,7 @@ export class Packing {
     const { stripe, series, backlog } = work
     const { from, first, to } = backlog
     const isUrgent = from < work.urgentTo
-    // What the series does not take goes on its way first: that needs no archive.
+    // First advance over excluded records, which needs no archive access.
     const clearTo = first?.position ?? to
     const isFar = isUrgent || backlog.lookedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= FOLLOW_MS
     if (clearTo > from && isFar) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })

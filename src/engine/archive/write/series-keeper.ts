@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes the series of the logs follow the settings: the leader of a log opens and closes them, and drops the packs that have expired.
+// Reconciles series with the topic settings. A log's leader opens and closes series and drops expired packs.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
@@ -14,7 +14,7 @@ import type { Sweeper } from './sweeper.ts'
 const DROPPED_MAX = 256
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 
-/** What is known of a series without asking the store. */
+/** Cached expiry state of a series, which avoids store lookups. */
 interface Expiry {
   readonly plan: ArchivePlan
   readonly revision: number
@@ -29,14 +29,17 @@ export class SeriesKeeper {
   readonly #selections = new WeakMap<Stripe, { readonly plan: ArchivePlan; readonly selections: ReadonlyMap<string, Selection> }>()
   readonly #expiries = new WeakMap<Series, Expiry>()
 
-  /** `isCompacted`: packs never change, so they can't follow such a log. While it is undefined, the series of the log stay as they are. */
+  /**
+   * Compacted logs are not archived, because packs are immutable. While `isCompacted` returns undefined, a log's series are left
+   * unchanged.
+   */
   constructor(context: ArchiveContext, sweeper: Sweeper, isCompacted: (log: LogId) => boolean | undefined) {
     this.#context = context
     this.#sweeper = sweeper
     this.#isCompacted = isCompacted
   }
 
-  /** Tells a replica which archives its records are kept for, and returns what each of them is to get. */
+  /** Makes a replica retain records for its archives, and returns each archive's selection. */
   hold(stripe: Stripe): ReadonlyMap<string, Selection> {
     const { log, stored, archive } = stripe.machine
     const selections = stored === undefined || this.#isCompacted(log) !== false ? NO_SELECTIONS : this.#selectionsOf(stripe)
@@ -44,7 +47,7 @@ export class SeriesKeeper {
     return selections
   }
 
-  /** Of a log that is led here. */
+  /** Runs only on the log's leader. */
   async follow(stripe: Stripe): Promise<void> {
     const { machine } = stripe
     const table = machine.archive
@@ -60,7 +63,7 @@ export class SeriesKeeper {
     for (const series of table.series) if (series.progress.packs > 0) await this.#expire(stripe, series)
   }
 
-  /** Drops a pack that can't be read. Any replica may be asked. False when the series does not list it. */
+  /** Drops an unreadable pack, from any replica. False if the series does not list it. */
   async giveUp(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
     const series = stripe.machine.archive.get(id)
     if (series === undefined) return false
@@ -69,7 +72,7 @@ export class SeriesKeeper {
     return isListed && (await this.#drop(stripe, series, revision, [pack], 0))
   }
 
-  /** Takes packs off the list of their series. Their objects go later. */
+  /** Unlists packs. The sweeper deletes their objects later. */
   async #drop(stripe: Stripe, series: Series, revision: number, packs: readonly Pack[], start: Position): Promise<boolean> {
     const dropped = packs.map(({ to, bytes, records }) => ({ to, bytes, records }))
     if (!(await stripe.changeArchive({ kind: 'drop', series: series.id, revision, start, packs: dropped }))) return false

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Deletes objects that no log lists: expired packs, packs of a leader that came second, and those of logs that are gone. No clock decides that: an object is an orphan when its
-// series has passed it without it, since from then on the group would not accept it. Time only protects readers that are in the middle of an expired pack.
+// Deletes objects that no log lists: expired packs, packs of a deposed leader, and packs of removed logs. Safety does not depend on
+// clocks: once a series has advanced past an object without listing it, the group can never accept it. The delay only protects readers
+// of an expired pack.
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import { PackList } from '../../log/archived/pack-list.ts'
@@ -8,28 +9,28 @@ import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
 import { type PackName, packsOf, parsePackName } from '../pack-name.ts'
 
-/** Names that wait for each archive. The next listing finds what does not fit. */
+/** Deletion candidates per archive. The next listing finds any overflow. */
 const SUSPECTS_MAX = 100_000
 const DELETED_AT_ONCE = 256
-/** An archive is listed once in so many times `delete_after`: daily by default. */
+/** Listing interval as a multiple of `delete_after`: daily by default. */
 const LISTING_FACTOR = 96
-/** Whoever leads this log lists the archives for all. */
+/** The leader of this log lists archives for the whole cluster. */
 const LISTING_LOG: LogId = 0
 
-/** 'open': its series may still take it. */
+/** 'open' means that the series may still accept the object. */
 type Verdict = 'listed' | 'open' | 'orphan'
 
 export class Sweeper {
   readonly #context: ArchiveContext
   readonly #goneLogs: () => Promise<(log: LogId) => boolean>
-  /** By archive: names, with the monotonic time since which they are suspected, the oldest first. */
+  /** Deletion candidates by archive, oldest first, with the monotonic time at which they were added. */
   readonly #suspects = new Map<string, Map<string, number>>()
   /** By archive, monotonic. */
   readonly #listingDueMs = new Map<string, number>()
   /** Objects deleted since the start. */
   deleted = 0
 
-  /** `goneLogs`: asks the catalogue which logs were removed. */
+  /** `removedLogs` queries the catalogue. */
   constructor(context: ArchiveContext, goneLogs: () => Promise<(log: LogId) => boolean>) {
     this.#context = context
     this.#goneLogs = goneLogs
@@ -42,12 +43,12 @@ export class Sweeper {
     if (suspects.size < SUSPECTS_MAX && !suspects.has(name)) suspects.set(name, this.#context.clock.monotonic())
   }
 
-  /** A log was removed: its packs are found by the next listing, which comes soon. */
+  /** Brings the next listing forward, to find the packs of a removed log. */
   listSoon(): void {
     this.#listingDueMs.clear()
   }
 
-  /** Does what is due in one archive. One call at a time for each. */
+  /** Runs due deletions and listings. Calls for one archive must not overlap. */
   async run(archive: Archive): Promise<void> {
     const { clock, logs } = this.#context
     await this.#deleteDue(archive)
@@ -96,7 +97,7 @@ export class Sweeper {
     }
   }
 
-  /** What is not a pack of this cluster counts as listed: it is never touched. */
+  /** Foreign objects count as listed, so they are never deleted. */
   async #judge(name: string, isGone: (log: LogId) => boolean): Promise<Verdict> {
     const parsed = parsePackName(name)
     if (parsed === undefined || parsed.owner !== (await this.#context.owner())) return 'listed'
@@ -107,7 +108,7 @@ export class Sweeper {
     return machine.isAbandoned ? 'open' : verdict
   }
 
-  /** Right on any replica, however far behind: a series never moves back. */
+  /** Safe even on a lagging replica, because a series never moves backwards. */
   async #judgeBy(machine: StripeMachine, name: string, { series: id, from, to }: PackName): Promise<Verdict> {
     const progress = machine.archive.get(id)?.progress
     const isPassed = progress === undefined ? id < machine.archive.nextSeries : !progress.isOpen || progress.end > from

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Appends that wait until the disk has room, in the order in which each log was given them. They are bounded by those who wait for the answers.
+// Queues appends in order while the disk is full. The queue is bounded because publishers wait for their outcomes.
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
@@ -25,12 +25,12 @@ export class AppendGate {
     this.#waiting.push({ log, batch, done })
   }
 
-  /** Rejects what waits. */
+  /** Rejects all queued appends. */
   abandon(): void {
     for (const { done } of this.#waiting.splice(0)) done({ kind: 'rejected', reason: 'busy' })
   }
 
-  /** What has waited goes on, before anything new. */
+  /** Resubmits the queued appends ahead of any new ones. */
   open(append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void): void {
     this.#isShut = false
     const waiting = this.#waiting

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together the keeper of room on the disk, with the stripes that are there from the beginning.
+// Creates the disk space manager and registers the initial stripes.
 import type { ClaimSource } from '#contract/client/claims'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { Clearing } from '../../log/care/clearing.ts'

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What readers are owed, asked again when that costs little enough. With many stored sessions it takes seconds to know, and a disk may be short for hours.
+// Caches retention holds. Collecting them takes seconds with many persistent sessions, and a disk may stay low for hours.
 import type { Clock } from '#base/port/clock'
 import type { ClaimSource } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { ClaimTable } from '../../interest/claim-table.ts'
 
-/** After asking, so many times as long as it took nobody is asked. */
+/** A result is reused for this multiple of the time it took to collect. */
 const REST = 3
 
 export class KnownClaims {
@@ -21,7 +21,10 @@ export class KnownClaims {
     this.#source = source
   }
 
-  /** Older claims are as good for the records that there were at the time: nobody who came since is owed those. But all that has been read since counts as unread. */
+  /**
+   * A cached result is safe for the records that existed at the time, because later subscribers do not need them. Records read since
+   * then still count as unread.
+   */
   async get(): Promise<{ readonly claims: ClaimTable; readonly isNew: boolean }> {
     const beganMs = this.#clock.monotonic()
     if (this.#table !== undefined && beganMs < this.#restsUntilMs) return { claims: this.#table, isNew: false }
@@ -33,7 +36,7 @@ export class KnownClaims {
     return { claims, isNew: true }
   }
 
-  /** The disk has room: the table is not kept in memory for the next time. */
+  /** Frees the cached table once the disk has enough space. */
   forget(): void {
     this.#table = undefined
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The scrubber of a node without logs of the engine: its log files and metadata are verified in the background all the same.
+// Scrubs the Raft log files and metadata of a node that runs no engine.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { type ScrubbedPlaces, Scrubber } from '../../log/care/scrubber.ts'
@@ -11,7 +11,7 @@ export class NodeScrubber implements Component {
   readonly #scrubber: Scrubber
   #bytesPerSecond: number
 
-  /** `bytesPerSecond`: 0 for not at all. */
+  /** A `bytesPerSecond` of 0 disables scrubbing. */
   constructor(ports: UpkeepPorts, places: ScrubbedPlaces, bytesPerSecond: number) {
     this.#scrubber = new Scrubber(places, { ...ports, logger: ports.logger.scope(this.name) }, createScrubberMetrics(ports.metrics))
     this.#bytesPerSecond = bytesPerSecond

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Does what the leaders of the logs have said of the replicas of this node: one that is to have the newest records only lets go of the others, and one that is to be whole gets what it lacks.
+// Applies the replica modes that leaders assign to this node: a partial replica drops its older records, and one that is becoming full
+// backfills them.
 import { isPlatformError, messageOf } from '#base/error'
 import { Rounds } from '#base/pace/rounds'
 import { sleep } from '#base/pace/sleep'
@@ -11,12 +12,12 @@ import type { PartialReplica } from '../../log/state/holding-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
 
 const ROUND_MS = 1_000
-/** Other work of the nodes goes on beside it. */
+/** Backfill rate limit, which leaves capacity for other work. */
 const BYTES_PER_SECOND = 32 * 1024 * 1024
-/** How often a replica without older records learns which of them are still anywhere. */
+/** How often a partial replica refreshes the log's start position. */
 const START_MS = 60_000
 
-/** Moves the Raft log of a log of type segment: entries that are read stay where files are kept for readers, others where room is given back soon. */
+/** Moves a segment log's Raft log: to retained files if readers use its entries, otherwise to files that are reclaimed promptly. */
 export type PlaceLog = (log: LogId, isRead: boolean) => Promise<void>
 
 export class ReplicaCare {
@@ -51,14 +52,14 @@ export class ReplicaCare {
     this.#filling.start()
   }
 
-  /** What is under way does nothing more to a log. */
+  /** Work in flight stops before its next step. */
   stop(): void {
     this.#isStopping = true
     this.#placing.stop()
     this.#filling.stop()
   }
 
-  /** One log after the other. */
+  /** Processes the logs sequentially. */
   async #each(holding: PartialReplica['holding'], work: (stripe: Stripe, own: PartialReplica) => Promise<void>): Promise<void> {
     for (const stripe of this.#logs.all) {
       const { own } = stripe.machine.tables.holdings
@@ -66,14 +67,14 @@ export class ReplicaCare {
       try {
         await work(stripe, own)
       } catch (error) {
-        // No other replica answers: the next round tries again.
+        // No other replica responded; the next round retries.
         if (!isPlatformError(error)) throw error
-        this.#logger.log('debug', 'a replica of a log stays as it is for now', { log: stripe.machine.log, reason: messageOf(error) })
+        this.#logger.log('debug', 'replica mode change failed; will retry', { log: stripe.machine.log, reason: messageOf(error) })
       }
     }
   }
 
-  /** Its records go with the next round of retention. */
+  /** The next retention round removes the records. */
   async #letGo(stripe: Stripe): Promise<void> {
     const { machine } = stripe
     if (machine.entries !== undefined) await this.#place(machine.log, false)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much is kept of which log. Stripes share the limits of the cluster; a log that belongs to one topic has those of its topic, or of the cluster, for itself.
+// Assigns retention limits to logs. Stripes share the cluster's limits. A dedicated log has its topic's limits, which default to the
+// cluster's.
 import { FilterList } from '#base/collection/filter-list'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { Retention, type RetentionLimits } from '../../log/care/retention.ts'
@@ -9,10 +10,10 @@ import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { RetentionRound } from './upkeep.ts'
 
-/** Logs in memory are bounded together, not each by retention. */
+/** In-memory logs share a memory budget instead of having retention limits. */
 const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
 
-/** Read by the rounds, each time. */
+/** Updated in place; each retention round reads the current values. */
 type Mutable = { -readonly [Key in keyof RetentionLimits]: RetentionLimits[Key] }
 
 interface OwnLimits extends Mutable {
@@ -23,15 +24,15 @@ export class RetentionPlan {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   #cluster: RetentionLimits
   #topics: FilterList<TopicLimits>
-  /** Of one rocksdb stripe. */
+  /** Limits per rocksdb stripe. */
   readonly #rocksdb: Mutable = { ...UNLIMITED }
-  /** Of one segment stripe: their bytes are bounded together. */
+  /** Limits per segment stripe. Their size is limited jointly instead. */
   readonly #segment: Mutable = { ...UNLIMITED }
   readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
   readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
   readonly #own = new Map<LogId, OwnLimits>()
 
-  /** `cluster`: its bytes are of all stripes of a storage type together. */
+  /** The byte limit of `cluster` covers all stripes of a storage type together. */
   constructor(cluster: RetentionLimits, topics: readonly TopicLimits[], metricsOf: (storage: StorageType) => StripeMetrics) {
     this.#metricsOf = metricsOf
     this.#cluster = cluster
@@ -49,12 +50,12 @@ export class RetentionPlan {
     this.#apply()
   }
 
-  /** Of the stripes, those that come later included. */
+  /** Creates the retention rounds for stripes, including stripes added later. */
   rounds(machines: readonly StripeMachine[], segments: SegmentStore): readonly RetentionRound[] {
     for (const machine of machines) this.addStripe(machine)
     const ofRocksdb: RetentionRound = {
       run: async (nowMs, stopped) => {
-        // Replicas may have come, or gone, since.
+        // The number of full replicas on this node may have changed.
         this.#apply()
         for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
       },
@@ -62,7 +63,7 @@ export class RetentionPlan {
     return [ofRocksdb, new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)]
   }
 
-  /** Topics share it, and it shares the limits of the others of its type. */
+  /** Adds a stripe, which shares the limits of its storage type. */
   addStripe(machine: StripeMachine): void {
     const { log, storage } = machine
     if (storage === 'memory' || machine.stored === undefined) return
@@ -71,7 +72,7 @@ export class RetentionPlan {
     this.#apply()
   }
 
-  /** Of a log that belongs to one topic; undefined when it is in memory. `segments`: its own files. */
+  /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
   add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
     if (machine.stored === undefined) return undefined
     const limits: OwnLimits = { topic, ...UNLIMITED }

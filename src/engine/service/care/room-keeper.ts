@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps room on the disk. When it runs short, messages go: first those that every session, group and reader has read, then the oldest. Appends wait only when that does not help in time.
+// Frees disk space when it runs low, by purging first the messages that every subscriber has read and then the oldest. Appends pause
+// only if purging cannot keep up.
 import { compactionHeadroom, diskLimits, STORED_GROWTH } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
@@ -13,30 +14,33 @@ import type { SegmentStore } from '../../log/care/segment-retention.ts'
 import { KnownClaims } from './known-claims.ts'
 
 const CHECK_MS = 1_000
-/** While appends wait. */
+/** Check interval while appends are paused. */
 const SHUT_CHECK_MS = 50
 const MIB = 1024 * 1024
-/** Bytes that may be appended between two looks at the disk, at least. */
+/** Minimum bytes appended between two early disk checks. */
 const UNSEEN_BYTES_MIN = 4 * MIB
-/** A compaction writes again what it compacts, up to this, before it gives anything back. */
+/** Cap on the space reserved for compaction, which rewrites data before it frees any. */
 const COMPACTION_BYTES_MAX = 1024 * MIB
-/** Room is made up to this multiple of the free space at which publishers wait for compactions, so that they are released again. */
+/** Purging aims for this multiple of the compaction headroom, so that blocked publishers are released. */
 const HEADROOM_FACTOR = 1.2
-/** Tables are compacted for a part of them at least. */
+/** Minimum fraction of the store to purge per compaction. */
 const COMPACTED_PART = 1 / 8
-/** What is owed to somebody moves out of files that are to go: where it is little; then where it is not all; and at last it is given up. */
+/**
+ * Escalating purge levels. Unread records are relocated out of a file if they make up at most `movedFraction`; the last level drops
+ * the rest.
+ */
 const EFFORT = Object.freeze({
   light: { movedPart: 1 / 4, givesUp: false },
   hard: { movedPart: 3 / 4, givesUp: false },
   last: { movedPart: 3 / 4, givesUp: true },
 })
 type Effort = (typeof EFFORT)[keyof typeof EFFORT]
-/** Of each log no more is kept so, and of all logs together no more than this part of the disk. */
+/** Limits on relocated bytes: per log, and as a fraction of the disk for all logs. */
 const MOVED_BYTES_MAX = 64 * MIB
 const MOVED_PER_DISK = 1 / 4
-/** Unread messages are given up for so many times what was missing, before the disk is looked at anew. */
+/** One check drops unread messages up to this multiple of the shortfall. */
 const GIVEN_UP_MAX = 2
-/** Told once, while it goes on. */
+/** How long the loss warning stays active. Continued losses are logged only once. */
 const LOSING_MS = 600_000
 const ALL = Number.POSITIVE_INFINITY
 
@@ -44,22 +48,22 @@ export interface RoomOptions {
   readonly disk: Pick<Disk, 'space'>
   /** limits.disk_free_min. */
   readonly freeMinBytes: number
-  /** Gives back what the write-ahead log does not need. */
+  /** Frees unneeded write-ahead log files. */
   readonly reclaimLog: () => Promise<void>
 }
 
 export type RoomClearing = Pick<Clearing, 'oldestMs' | 'run'>
 
-/** Nothing is known of the readers of a partition: its messages count as unread. */
+/** A partition's consumers are unknown here, so all its messages count as unread. */
 export interface RoomPartition {
   readonly clearing: RoomClearing
-  /** False while nothing of it may go for want of room. */
+  /** Whether its messages may be dropped to free space. */
   readonly mayLose: boolean
-  /** An archive has what it would give up. */
+  /** Its removable records are all archived. */
   readonly isArchived: boolean
 }
 
-/** Where messages take room that can be given back together. */
+/** Logs whose space is reclaimed together. */
 export interface RoomPlace {
   /** By log. */
   readonly clearings: ReadonlyMap<LogId, RoomClearing>
@@ -70,15 +74,15 @@ export interface RoomPlace {
 export interface RoomServices {
   readonly clock: Clock
   readonly logger: Logger
-  /** Alone with the logs. */
+  /** Runs work under the maintenance lock. */
   readonly alone: <Result>(work: () => Promise<Result>) => Promise<Result>
   readonly ends: () => ReadonlyMap<LogId, number>
   readonly claims: ClaimSource
   /** Bytes of the key-value store on the disk. */
   readonly tableBytes: () => number
-  /** The key-value store gives back what was removed of a log. */
+  /** Compacts a log's key range to reclaim deleted records. */
   readonly compact: (log: LogId) => Promise<void>
-  /** Hurries what waits for archives. Resolves with whether that takes so many bytes. */
+  /** Flushes the archive backlog. Resolves with whether that will free `missingBytes`. */
   readonly relieve: (missingBytes: number) => Promise<boolean>
   readonly shut: () => void
   readonly open: () => void
@@ -107,7 +111,7 @@ export class RoomKeeper {
     this.#freeMinBytes = options.freeMinBytes
   }
 
-  /** What shares its files with others is in one place with them. */
+  /** Logs that share segment files are merged into one group. */
   add({ clearings, segments }: RoomPlace): void {
     const shared = segments && [...this.#places].find((place) => place.segments === segments)
     if (shared === undefined) this.#places.add({ clearings: new Map(clearings), ...(segments && { segments }) })
@@ -143,7 +147,7 @@ export class RoomKeeper {
       : []
   }
 
-  /** So many bytes are about to be stored. */
+  /** Accounts for bytes about to be stored, and may trigger an early check. */
   took(bytes: number): void {
     this.#unseenBytes -= bytes
     if (this.#unseenBytes < 0 && this.#looking === undefined) this.look()
@@ -164,11 +168,11 @@ export class RoomKeeper {
       else this.#claims.forget()
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#services.logger.log('warn', `no room could be made on the disk: ${messageOf(error)}`)
+      this.#services.logger.log('warn', `could not free disk space: ${messageOf(error)}`)
     }
   }
 
-  /** Bytes that the disk lacks; 0 or less when it has room. Shuts and opens the way for appends. */
+  /** Returns the free space shortfall, 0 or less if there is none. Also pauses or resumes appends. */
   async #missing(): Promise<number> {
     const { freeBytes, sizeBytes } = await this.#options.disk.space()
     this.#sizeBytes = sizeBytes
@@ -199,22 +203,22 @@ export class RoomKeeper {
     await this.#options.reclaimLog()
     const { claims, isNew } = await this.#claims.get()
     const places = await byAge([...this.#places, ...[...this.#partitions.values()].filter(({ partition }) => partition.isArchived)])
-    // What has been read since would count as unread: little is lost when it moves, but it is not to be removed.
+    // Cached holds overstate what is unread, so they justify only the light level.
     for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
       for (const place of places) {
         await this.#clear(place, claims, effort)
         if (this.#stopping || (await this.#missing()) <= 0) return
       }
-    // Room comes back when the archives have caught up: publishers wait for that, and nobody loses a message over it.
+    // If archiving will free the space, apply backpressure instead of dropping messages.
     const isBehind = await this.#services.relieve(await this.#missing())
     if (isNew && !isBehind) await this.#giveUpOldest(claims)
   }
 
-  /** Removes the oldest, place by place, but only where that can make room enough: a disk that others fill is no reason to lose messages. */
+  /** Drops the oldest messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
   async #giveUpOldest(claims: ClaimTable): Promise<void> {
     const missing = await this.#missing()
     if (missing <= 0 || missing > this.#heldBytes()) return
-    // More than was missing, since messages come meanwhile; and not without end, since others may take the room.
+    // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
     for (let left = missing * GIVEN_UP_MAX; left > 0 && !this.#stopping && (await this.#missing()) > 0; ) {
       const [oldest] = await byAge(this.#losing())
       const bytes = oldest === undefined ? 0 : await this.#clear(oldest, claims, EFFORT.last)
@@ -223,7 +227,7 @@ export class RoomKeeper {
     }
   }
 
-  /** Where unread messages may be given up. */
+  /** Groups whose unread messages may be dropped. */
   #losing(): readonly RoomPlace[] {
     return [...this.#places, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
   }
@@ -234,7 +238,7 @@ export class RoomKeeper {
     return bytes
   }
 
-  /** Until there is room, or nothing more goes; one step of it with the last effort. Resolves with the bytes that went. */
+  /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
   #clear(place: RoomPlace, claims: ClaimTable, effort: Effort): Promise<number> {
     return place.segments === undefined ? this.#clearTables(place, claims, effort) : this.#clearFiles(place, place.segments, claims, effort)
   }
@@ -244,7 +248,7 @@ export class RoomKeeper {
     let freed = 0
     for (let missing = await this.#missing(); missing > 0 && !this.#stopping; missing = await this.#missing()) {
       if (segments.pressure().holders.length === 0) await segments.beginFile?.()
-      // What comes meanwhile needs room too: the more is missing, the more files go at a time.
+      // Aim for twice the shortfall, because new messages need space too.
       const { freedBytes, holders } = segments.pressure(givesUp ? 0 : 2 * missing)
       let lost = 0
       for (const { log, through } of holders)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The care of stored logs, one piece of work at a time: retention of logs and of topics, removal of topics and of what is damaged, and the scrubber beside them.
+// Serializes the maintenance of stored logs: retention, topic deletion and removal of corrupt records. The scrubber runs concurrently.
 
 import { FilterList } from '#base/collection/filter-list'
 import type { Config } from '#base/config/schema'
@@ -16,13 +16,16 @@ import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import { createScrubberMetrics, registerDamageGauges, registerIndexGauges } from '../engine-metrics.ts'
 
-/** What is kept of single topics, out of `[[topic]]`. A table without limits shields the topics that match it from those that follow; so does one with an archive, whose messages go once they are there. */
+/**
+ * Per-topic retention limits from `[[topic]]` tables. A table without limits still shadows later tables. An archived topic gets no
+ * limits here, because archiving evicts its messages.
+ */
 export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
   topics.map(({ filter, maxAge = 0, maxBytes = 0, archive }) =>
     archive === undefined ? { filter, maxAgeMs: maxAge, maxBytes } : { filter, maxAgeMs: 0, maxBytes: 0 },
   )
 
-/** Readers that one sentence names. */
+/** Blocked readers listed in a warning. */
 const READERS_SHOWN = 10
 
 /** One round of the retention of whole logs. */
@@ -34,12 +37,11 @@ export interface UpkeepPorts extends ScrubberPorts {
   readonly metrics: Metrics
 }
 
-/** What one log is cared for with. */
 interface LogCare {
   readonly machine: StripeMachine
   readonly topics: TopicRetention
   readonly damage: DamageRemoval
-  /** Of a log of one topic: the limits of the topic are those of the log. The others have theirs together. */
+  /** Set for a dedicated log, whose limits are its topic's. Stripes use the shared rounds. */
   readonly round: RetentionRound | undefined
 }
 
@@ -47,14 +49,14 @@ export class Upkeep {
   readonly scrubber: Scrubber
   readonly #rounds: readonly RetentionRound[]
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
-  /** Of the logs that are stored. */
+  /** Stored logs only. */
   readonly #logs = new Map<LogId, LogCare>()
   readonly #blocked: BlockedReaders
   #limits: FilterList<TopicLimits>
   #last: Promise<unknown> = Promise.resolve()
   #stopping = false
 
-  /** `machines`: all logs there are now; `rounds`: their retention. */
+  /** `rounds` applies retention to the initial `machines`. */
   constructor(
     machines: readonly StripeMachine[],
     rounds: readonly RetentionRound[],
@@ -81,7 +83,7 @@ export class Upkeep {
     })
   }
 
-  /** Cares for one more log; nothing to do for one in memory. `round`: its retention, when it is not among those of the constructor. */
+  /** Adds a log, with its own `round` unless a shared one covers it. Ignores in-memory logs. */
   add(machine: StripeMachine, round?: RetentionRound): void {
     if (machine.stored === undefined) return
     const metrics = this.#metricsOf(machine.storage)
@@ -91,7 +93,7 @@ export class Upkeep {
     this.scrubber.add(machine)
   }
 
-  /** The log goes: resolves when no work on it is under way. */
+  /** Resolves when no maintenance is running on the log. */
   async remove(machine: StripeMachine): Promise<void> {
     if (!this.#logs.has(machine.log)) return
     await this.scrubber.forget(machine)
@@ -109,12 +111,12 @@ export class Upkeep {
     await this.#last
   }
 
-  /** One round of retention over all logs. `copies`: removes what archives have. */
+  /** Runs retention on all logs. `copies` first evicts archived records. */
   retain(nowMs: number, copies?: RetentionRound): Promise<void> {
     return this.alone(async () => {
       const stopped = (): boolean => this.#stopping
       await copies?.run(nowMs, stopped)
-      // Topics first: files in which nothing is left are then given up in the same round.
+      // Topics come first, so that files they empty are freed in the same round.
       for (const { topics, round } of [...this.#logs.values()]) if (round === undefined) await topics.run(this.#limits, nowMs, stopped)
       for (const { round } of [...this.#logs.values()]) await round?.run(nowMs, stopped)
       for (const round of this.#rounds) await round.run(nowMs, stopped)
@@ -126,7 +128,7 @@ export class Upkeep {
     return this.alone(async () => (await this.#logs.get(log)?.topics.removeTopic(topic)) ?? false)
   }
 
-  /** Removes what is damaged at positions [from, to) of a log. Resolves with the number of records that were lost, as far as it is known. */
+  /** Removes corrupt records in [from, to). Resolves with the known number of records lost. */
   removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
     return this.alone(async () => {
       const care = this.#logs.get(log)
@@ -137,7 +139,7 @@ export class Upkeep {
     })
   }
 
-  /** Looks after a read: damage that it meets is looked for at once, and whom it holds up is told. */
+  /** If the read hits corruption, scrubs that position at once and records the blocked reader. */
   watch({ log, from, reader }: Pick<ReadRequest, 'log' | 'from' | 'reader'>, reading: Promise<unknown>): void {
     reading.then(
       () => {
@@ -151,12 +153,12 @@ export class Upkeep {
     )
   }
 
-  /** Readers of a log, or of all, that can't go on before damage is removed. */
+  /** Readers blocked by corruption, in one log or in all. */
   blocked(log?: LogId): readonly BlockedReader[] {
     return this.#blocked.before(log === undefined ? this.scrubber.damaged : this.scrubber.damagedIn(log))
   }
 
-  /** What an operator should know: a sentence for each damage, and whom it holds up. */
+  /** Describes each corrupt range and the blocked readers. */
   warnings(): readonly string[] {
     const { damaged, damagedPlaces } = this.scrubber
     const records = damaged.map(
@@ -176,12 +178,12 @@ export class Upkeep {
     return sum
   }
 
-  /** One step of long work, alone. Resolves with undefined instead when the node stops. */
+  /** Runs one step of a long job exclusively. Skips it, resolving with undefined, during shutdown. */
   step<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
     return this.alone(async () => (this.#stopping ? undefined : await work()))
   }
 
-  /** Two pieces of work never change the same chunk at a time. */
+  /** Serializes work, so that two jobs never modify a chunk concurrently. */
   alone<Result>(work: () => Promise<Result>): Promise<Result> {
     const done = this.#last.then(work)
     this.#last = done.then(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together what has to do with logs that come and go while the engine runs: those who look after logs, and the shared groups, are told of each.
+// Creates the manager of dynamic logs, with hooks that register each log for maintenance and shared subscriptions.
 import { must } from '#base/assert'
 import type { EngineClient, StorageType } from '#contract/client/engine-client'
 import type { Archiving } from '../../archive/archiving.ts'
@@ -30,7 +30,7 @@ export interface LogCarers {
   readonly archiving: Archiving | undefined
   readonly shares: ShareTable
   readonly shareLog: (machine: StripeMachine) => ShareLog
-  /** Undefined when nobody looks after the disk. */
+  /** Undefined if disk space is not monitored. */
   readonly room: RoomKeeper | undefined
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
@@ -41,7 +41,7 @@ export interface OwnLogsParts {
   readonly meta: EngineMeta
   readonly groups: LogGroups
   readonly table: LogTable
-  /** Undefined for an engine on its own. */
+  /** Undefined on a standalone node. */
   readonly cluster: EngineCluster | undefined
   readonly countMax: number
   readonly append: EngineClient['append']

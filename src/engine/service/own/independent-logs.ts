@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that belong to one topic each: they are created at the first use, taken up again at the start, and removed. Meta's catalogue decides which there are: a log
-// takes nothing before it is in the catalogue, and its data goes only when it is struck out there (R50). Each of these steps may be cut off and is finished by the next start.
+// Dynamic logs on a standalone node, created on first use and reopened at startup. The metadata catalogue is authoritative: a log
+// accepts no writes before it is listed, and its data is deleted only after it is unlisted. Startup completes any interrupted step.
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -25,9 +25,9 @@ interface IndependentLog {
   readonly stripe: Stripe
   readonly entry: CataloguedLog
   isCatalogued: boolean
-  /** It is struck out, or may be. */
+  /** The log may already have been removed from the catalogue. */
   isDoomed: boolean
-  /** Its creation, or its removal, that is under way. Never rejects. */
+  /** The creation or removal in flight. Never rejects. */
   work: Promise<void> | undefined
 }
 
@@ -40,7 +40,7 @@ export class IndependentLogs implements OwnLogs {
   readonly #limit: OwnLogLimit
   readonly #onDisk: LogsOnDisk
   readonly #logs = new Map<LogId, IndependentLog>()
-  /** Creations and removals that are under way. */
+  /** Creations and removals in flight. */
   readonly #work = new Set<Promise<void>>()
   #nextId: LogId
   #stopping = false
@@ -80,7 +80,7 @@ export class IndependentLogs implements OwnLogs {
     }
     await Promise.all(opening)
     for (const log of onDisk) await this.#onDisk.finishRemoval({ log, nextId })
-    if (logs.length > 0) this.#ports.logger.log('info', 'took up the logs that belong to one topic', { logs: logs.length })
+    if (logs.length > 0) this.#ports.logger.log('info', 'opened dedicated logs', { logs: logs.length })
   }
 
   obtain(storage: StorageType, topic: string): LogId | undefined {
@@ -98,7 +98,7 @@ export class IndependentLogs implements OwnLogs {
 
   async createPartition(partition: PartitionName): Promise<LogId> {
     const name = nameOfPartition(partition)
-    if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `no log is made for ${partition.topic}: this node is stopping`)
+    if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `cannot create a log for ${partition.topic}: this node is stopping`)
     const log =
       this.#logs.get(this.#table.partitionOf(partition) ?? -1) ??
       this.#add({ id: this.#nextId++, storage: 'segment', topic: name, createdAtMs: this.#ports.clock.realtime() })
@@ -111,7 +111,7 @@ export class IndependentLogs implements OwnLogs {
 
   replicasOf(): undefined {}
 
-  /** Each log has its number at once. */
+  /** A standalone node uses no provisional ids. */
   wait(): boolean {
     return false
   }
@@ -143,7 +143,7 @@ export class IndependentLogs implements OwnLogs {
     return log
   }
 
-  /** Creates the log, unless that is under way. What waits for it is rejected when it fails, and the next batch tries again. */
+  /** Starts creating the log unless that is in flight. A failure rejects the queued appends, and the next batch retries. */
   #begin(log: IndependentLog): void {
     if (log.work !== undefined || this.#stopping) return
     this.#track(log, this.#open(log)).catch((error: unknown) => {
@@ -173,7 +173,7 @@ export class IndependentLogs implements OwnLogs {
     if (!log.isCatalogued) {
       const creation = await this.#meta.createLog(entry)
       if (creation.kind !== 'created') {
-        this.#ports.logger.log('warn', 'a log is given up before it was there: its id is not free', { log: entry.id, topic: entry.topic })
+        this.#ports.logger.log('warn', 'log creation aborted: its id is not free', { log: entry.id, topic: entry.topic })
         await this.#forget(log)
         return
       }
@@ -206,7 +206,7 @@ export class IndependentLogs implements OwnLogs {
     this.#ports.logger.log('info', 'removed a log', { log: entry.id, storage: entry.storage, topic: entry.topic })
   }
 
-  /** From now on there is no such log: the topic gets another. Resolves when nothing of it is under way but in its group. */
+  /** Unregisters the log, so that its topic gets a new one. Resolves when only its Raft group is still active. */
   async #forget({ stripe, entry }: IndependentLog): Promise<void> {
     this.#logs.delete(entry.id)
     this.#table.remove(entry.id)
@@ -214,7 +214,10 @@ export class IndependentLogs implements OwnLogs {
     await this.#care.closed(stripe)
   }
 
-  /** False when the log is in the catalogue still. Rejects when that can't be known: then the log takes nothing until it is. */
+  /**
+   * False if the log is still in the catalogue. Rejects if the outcome is unknown; the log then refuses appends until a retry settles
+   * it.
+   */
   async #strike(entry: CataloguedLog): Promise<boolean> {
     try {
       await this.#meta.removeLog(entry)

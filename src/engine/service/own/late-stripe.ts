@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stripes for topics that are to have another number of replicas than usual. The first such topic enters its stripe into the catalogue of logs, under a name that no topic can have.
+// Names of stripes for topics with a non-default replication factor. Such a stripe is added to the catalogue on first use, under a
+// name that no topic can have.
 //
 //   name := '#' replicas '/' index
 export interface LateStripe {
   readonly replicas: number
-  /** Among those with so many replicas: that of the usual stripe in which the topics would be. */
+  /** The index of the initial stripe that the same topics hash to. */
   readonly index: number
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the logs that come and go have on the disk of this node. It is deleted only when the catalogue has struck the log out (R50).
+// The local data of dynamic logs. It is deleted only after the log has been removed from the catalogue.
 import type { Kv } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
@@ -31,7 +31,10 @@ export class LogsOnDisk {
     await removeStoredLog(this.#kv, log)
   }
 
-  /** For a log that the catalogue lacks. Below the catalogue's `nextId` it was removed, and its data goes; otherwise nothing is known of it, and it is kept. */
+  /**
+   * Handles data of a log that the catalogue lacks. An id below `nextId` was removed, so its data is deleted; data of an unknown id is
+   * kept.
+   */
   async finishRemoval({ log, nextId }: { readonly log: LogId; readonly nextId: LogId }): Promise<void> {
     if (log >= nextId) {
       this.#logger.log('warn', 'there is data of a log that the catalogue does not know; it is kept, and not served', { log })

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// The limit on logs that belong to one topic each, `engine.independent_logs_max`. Topics beyond it share a stripe.
+// Enforces `engine.independent_logs_max`. Topics beyond the limit use a stripe.
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 
 export interface OwnLogLimitPorts {
   readonly logger: Logger
-  /** Counts topics that share a log because there are too many that have their own. */
+  /** Counts fallbacks to a stripe. */
   readonly refused: Counter
 }
 
 export class OwnLogLimit {
   readonly #ports: OwnLogLimitPorts
   #countMax: number
-  /** The warning is given once, and again after the limit has been set anew. */
+  /** Reset whenever the limit is set. */
   #hasWarned = false
 
   constructor(ports: OwnLogLimitPorts, countMax: number) {
@@ -25,7 +25,7 @@ export class OwnLogLimit {
     this.#hasWarned = false
   }
 
-  /** Whether one more log may join those that exist and those that are asked for. A refusal is counted. */
+  /** Whether another log fits beside the existing and requested ones. Counts a refusal. */
   admits({ existing, wanted = 0 }: { readonly existing: number; readonly wanted?: number }): boolean {
     if (existing + wanted < this.#countMax) return true
     const { logger, refused } = this.#ports

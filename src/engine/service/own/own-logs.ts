@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that come and go, as the engine uses them: those that belong to one topic each, partitions, and stripes that come later. A node on its own has `IndependentLogs`, one of several
-// `ReplicatedLogs`.
+// Logs created and removed at run time: dedicated topic logs, partitions and additional stripes. Implemented by `StandaloneLogs` and,
+// in a cluster, `ReplicatedLogs`.
 import type { AppendOutcome, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers, StateMachine } from '#raft'
@@ -11,66 +11,66 @@ import type { EntryReader } from '../../log/store/entry-batches.ts'
 import type { Stripe } from '../../log/stripe.ts'
 
 export interface OwnLogs {
-  /** Takes up the logs of the catalogue, and finishes removals that were cut off. Meta must serve. Resolves when all can be used. */
+  /** Opens the catalogued logs and completes interrupted removals. Requires the meta service. */
   start(): Promise<void>
-  /** Begins nothing new; resolves when nothing is under way. */
+  /** Refuses new work and waits for work in flight. */
   stop(): Promise<void>
-  /** The log of a topic, which is created when there is none. Undefined when the topic has to share one. */
+  /** Returns or creates a topic's dedicated log. Undefined if the topic must use a stripe. */
   obtain(storage: StorageType, topic: string): LogId | undefined
-  /** The stripe for a topic. One that is not there yet is created. */
+  /** Returns or creates a topic's stripe. */
   share(storage: StorageType, topic: string): LogId
-  /** The log of a partition, which is created when there is none, however many logs there are. One call at a time for each. Rejects with a code that may be retried. */
+  /** Returns or creates a partition's log, regardless of the log limit. Calls for one partition must not overlap. Errors are retriable. */
   createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId>
-  /** How many nodes were to vote in a log when it was created. Undefined for one that was created while its node was alone. */
+  /** The replication factor at creation. Undefined for a log created on a standalone node. */
   replicasOf(log: LogId): number | undefined
-  /** Takes a batch for a log that has a provisional number and is not there yet. False when it is none of these. */
+  /** Queues a batch for a provisional log id. False if the id is not pending. */
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean
-  /** In a cluster: rejects what `wait` has taken. */
+  /** Rejects the batches queued by `wait`. */
   abandonAppends?(): void
-  /** Removes the log of that name in the catalogue with all that is in it; what is appended meanwhile is rejected. False when there is none. */
+  /** Removes a log and its data by catalogue name, rejecting concurrent appends. False if there is no such log. */
   remove(storage: StorageType, name: string): Promise<boolean>
-  /** Logs there are stay, however many. */
+  /** Lowering the limit does not remove existing logs. */
   setCountMax(countMax: number): void
   /** Logs that could not be created, and wait to be tried again. */
   readonly waiting: readonly LogId[]
 }
 
-/** Where the groups of logs come from while the node runs. */
+/** Opens and removes Raft groups at run time. */
 export interface LogGroups {
-  /** The group of a log, as it was left, or new. May be tried again when it has failed. `shared`: other nodes have it too. */
+  /** Opens or creates a log's group. May be retried after a failure. Pass `shared` for a replicated log. */
   open(log: LogId, storage: StorageType, machine: StateMachine, shared?: SharedGroup): OpenedGroup
-  /** Ends the group of a log, if it runs, and removes all that its log has on the disk; resolves when that is durable. Does nothing when there is nothing. */
+  /** Stops a log's group and durably deletes its Raft log. Idempotent. */
   remove(log: LogId): Promise<void>
-  /** Logs that have something on the disk and whose group does not run. */
+  /** Logs that have files on disk but no running group. */
   leftovers(): Promise<readonly LogId[]>
 }
 
 export interface SharedGroup {
-  /** What a new one begins with. */
+  /** Initial members of a new group. */
   readonly members: GroupMembers
-  /** The files of a stripe are those of all stripes. */
+  /** Stripes share their files. */
   readonly isStripe: boolean
 }
 
 export interface OpenedGroup {
   readonly proposer: Proposer
-  /** The same group, when other nodes have it too. */
+  /** Set if the group is replicated. */
   readonly replica?: ReplicaGroup
-  /** Of a log of type segment. */
+  /** Set for a segment log. */
   readonly entries?: EntryReader
-  /** Its files, when it has its own. */
+  /** Set if the log has its own files. */
   readonly segments?: SegmentStore
-  /** Resolves when the log is led here; for one that other nodes have too, when it is as it was left. */
+  /** Resolves when this node leads the log, or for a replicated log when its state is recovered. */
   readonly leading: Promise<void>
 }
 
-/** What is done for each log beside its creation. */
+/** Hooks into the lifecycle of a dynamic log. */
 export interface LogCare {
   create(log: LogId, storage: StorageType): Stripe
-  /** Batches will be committed to it: shared groups get them from its beginning. */
+  /** Called before new batches are committed, so that shared subscriptions miss none. */
   begins(stripe: Stripe): void
-  /** It is as it was left. `segments`: files that it has for itself. */
+  /** Called when the log's state is recovered. `segments` are its own files, if any. */
   opened(stripe: Stripe, segments: SegmentStore | undefined): void
-  /** It is being removed: nothing of it may be under way when this resolves. */
+  /** Called on removal. Resolves when no work on the log is in flight. */
   closed(stripe: Stripe): Promise<void>
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that come and go on a node of a cluster: those that belong to one topic each, and the stripes of topics with another number of replicas than usual. The catalogue in the
-// metadata says which there are, and every node has a replica of each: whoever publishes to a topic without its log enters one there, and all nodes begin it when their own replica of the metadata tells them, the one that asked included. Data goes only when the log
-// is struck out (R50).
+// Dynamic logs in a cluster. The first publisher to a topic adds its log to the metadata catalogue. Every node, including the
+// requester, opens a replica when it applies that change. Data is deleted only after the log is removed from the catalogue.
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { CataloguedLog, LogDirectory, LogFollower } from '#contract/client/cluster/log-catalogue'
@@ -23,24 +22,24 @@ export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
   readonly cluster: Pick<EngineCluster, 'add' | 'remove' | 'replicate' | 'inherited' | 'replicasOf' | 'requirePartitions'>
   readonly countMax: number
-  /** Takes what has waited for a log. */
+  /** Submits the batches that were queued during creation. */
   readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
 }
 
 interface ReplicatedLog {
   readonly stripe: Stripe
   readonly entry: CataloguedLog
-  /** It is being opened, or removed. Rejects when it can't be opened. */
+  /** The opening or removal in flight. Rejects if the log cannot be opened. */
   work: Promise<void>
   isGone: boolean
 }
 
-/** A log that this node has asked for. */
+/** A log that this node has requested and that is not open yet. */
 interface WantedLog {
   /** Provisional. */
   readonly id: LogId
   readonly storage: StorageType
-  /** In the catalogue. */
+  /** Catalogue name. */
   readonly name: string
   readonly appends: WaitingAppends
   isUnderWay: boolean
@@ -59,7 +58,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   readonly #wanted = new Map<string, WantedLog>()
   readonly #wantedById = new Map<LogId, WantedLog>()
   #nextProvisional = PROVISIONAL_LOGS
-  /** What is under way. None of these rejects. */
+  /** Work in flight. The promises never reject. */
   readonly #work = new Set<Promise<void>>()
   #isStopping = false
 
@@ -84,7 +83,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     await Promise.all([...this.#logs.values()].map(({ work }) => work))
     const known = new Set(logs.map(({ id }) => id))
     for (const log of onDisk) if (!known.has(log) && !this.#logs.has(log)) await this.#onDisk.finishRemoval({ log, nextId })
-    if (logs.length > 0) this.#ports.logger.log('info', 'took up the logs that belong to one topic', { logs: logs.length })
+    if (logs.length > 0) this.#ports.logger.log('info', 'opened dedicated logs', { logs: logs.length })
   }
 
   async stop(): Promise<void> {
@@ -97,7 +96,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     return [...this.#wanted.values()].filter(({ isUnderWay }) => !isUnderWay).map(({ id }) => id)
   }
 
-  /** What is only in memory belongs to the node that took it: there topics share the logs. */
+  /** In-memory logs are local to each node, so their topics always use stripes. */
   obtain(storage: StorageType, topic: string): LogId | undefined {
     if (storage === 'memory') return undefined
     const known = this.#knownAs(storage, topic)
@@ -117,7 +116,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   async createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
     const { directory, cluster } = this.#options
     const { topic, index } = partition
-    if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, `no log is made for ${topic}: this node is stopping`)
+    if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, `cannot create a log for ${topic}: this node is stopping`)
     if (this.#table.partitionOf(partition) === undefined) {
       cluster.requirePartitions()
       await directory.enter({
@@ -211,7 +210,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     this.#serve(entry)
   }
 
-  /** What this node has for a log that has come goes there, in its order and before anything new. */
+  /** Submits the batches queued for a new log, in order and ahead of later ones. */
   #serve({ id, storage, topic: name }: CataloguedLog): void {
     const wanted = this.#wanted.get(keyOf(storage, name))
     if (wanted === undefined) return
@@ -221,7 +220,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     for (const { batch, done } of wanted.appends.take()) this.#options.append(id, batch, done)
   }
 
-  /** Whoever waits is rejected when the log can't be entered; the next batch tries again. */
+  /** Adds the log to the catalogue. A failure rejects the queued appends, and the next batch retries. */
   #enter(wanted: WantedLog): void {
     const { storage, name, appends } = wanted
     const { directory, cluster } = this.#options
@@ -247,7 +246,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     )
   }
 
-  /** Notes that it is under way. A failure ends the process, unless that stops anyway. */
+  /** Tracks work for `stop`. Any failure other than shutdown crashes the process. */
   #track(work: Promise<void>): Promise<void> {
     const tracked = work.catch((error: Error) => {
       if (!isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compacts the partitions of this node that ask for it, one after the other, so that the keys of one are in memory at a time. It works beside the rounds of retention, in steps: a
-// long pass holds up neither these nor the search for room (D-807).
+// Compacts partitions one at a time, so that only one key map is in memory. It works in steps, so a long pass blocks neither retention
+// nor purging (D-807).
 import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import { LogCompaction } from '../../log/compaction/log-compaction.ts'
@@ -27,7 +27,7 @@ export class Compactor {
     this.#bytes = ports.metrics.counter('robustmq_engine_compaction_bytes_total', 'Bytes removed by the compaction of partitions.')
   }
 
-  /** Looks at all partitions, unless the look before is still under way. It ends with the upkeep. */
+  /** Starts a pass over all partitions unless one is running. The pass ends when maintenance stops. */
   begin(): void {
     if (this.#isRunning) return
     this.#isRunning = true
@@ -49,13 +49,13 @@ export class Compactor {
       const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, { kv, clock, files })
       this.#compactions.set(machine, compaction)
       try {
-        // What an operator has just changed holds at once: the policy may have been a mistake.
+        // Recheck the policy at each step, so that an operator can undo a mistake at once.
         const bytes = await compaction.run(rules, format, (work) => this.#upkeep.step(async () => keeping()?.compaction && (await work())))
         this.#bytes.add(bytes)
         if (bytes > 0) logger.log('debug', 'compacted a log', { log: machine.log, bytes })
       } catch (error) {
         if (!isPlatformError(error)) throw error
-        if (!machine.isAbandoned) logger.log('warn', 'a log is not compacted for now', { log: machine.log, reason: messageOf(error) })
+        if (!machine.isAbandoned) logger.log('warn', 'log compaction failed; will retry', { log: machine.log, reason: messageOf(error) })
       }
     }
   }

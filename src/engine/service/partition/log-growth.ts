@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells one follower of each stored log that has got records, or was removed: readers that wait at the end of a log go on then.
+// Notifies one watcher when a stored log grows or is removed, to wake the readers waiting at its end.
 import { assert } from '#base/assert'
 import type { LogId } from '#contract/client/engine-client'
 import type { CommitListener } from '../../log/stripe-machine.ts'
@@ -8,7 +8,7 @@ export class LogGrowth {
   #grown: ((log: LogId) => void) | undefined
 
   follow(grown: (log: LogId) => void): void {
-    assert(this.#grown === undefined, 'the growth of logs has one follower')
+    assert(this.#grown === undefined, 'log growth has one watcher')
     this.#grown = grown
   }
 
@@ -16,7 +16,7 @@ export class LogGrowth {
     this.#grown?.(log)
   }
 
-  /** A listener for stored logs that tells the feed and the care of partitions, and then the follower. */
+  /** A commit listener that calls the feed and the partition registry before the watcher. */
   after(feed: Required<CommitListener>, care: CommitListener): CommitListener {
     return {
       onCommitted: (log, batch) => {

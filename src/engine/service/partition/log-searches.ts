@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Searches in the logs of this node, for itself and for nodes that lack the records.
+// Searches local logs, for this node and for peers with partial replicas.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -11,7 +11,7 @@ import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
 import type { PartitionCare } from './partition-care.ts'
 
-/** All of it rejects with notReady where the replica is not whole, or is behind: another node may know. */
+/** Methods reject with notReady if the replica is partial or lagging, so that the caller tries another node. */
 export class SearchesHere implements LogSearches {
   readonly #clock: Clock
   readonly #table: LogTable

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the records of a log end that match one filter. The answer is remembered, so that the next question looks only at the batches that have come since (D-815).
+// Finds the end of a log's records that match one filter. The result is cached, so later calls scan only new batches (D-815).
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import { Exclusive } from '../../log/care/exclusive.ts'
 import { lastMatchInTail, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 
-/** The record may go with its topic, and nobody tells: after this time it is looked for again. */
+/** The cached record is rechecked after this long, because removing it sends no notification. */
 const TRUSTED_MS = 1_000
 
 export class MatchingEnd {
   readonly #machine: StripeMachine
   readonly #clock: Clock
   readonly #filter: string
-  /** In a replica that has all records, here or elsewhere. */
+  /** Searches a full replica, local or remote. */
   readonly #search: (range: Range) => Promise<Position | undefined>
   readonly #alone = new Exclusive()
-  /** Position after the last matching record before `#lookedTo`. */
+  /** Position after the last matching record before `#scannedTo`. */
   #end: Position | undefined
   #lookedTo: Position = 0
   #seenAtMs = 0

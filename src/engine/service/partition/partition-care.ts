@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What looks after the partitions that have files on this node: their retention, and their index of times.
+// The retention and timestamp index of each partition that has files on this node.
 import type { Kv } from '#base/port/kv'
 import type { LogId, PartitionName } from '#contract/client/engine-client'
 import type { PartitionKeeping } from '#contract/client/partition-client'
@@ -13,7 +13,7 @@ import { PartitionRetention } from './partition-retention.ts'
 
 export interface CaredPartition {
   readonly machine: StripeMachine
-  /** How much of the partition is kept, by the settings that are in force at the call. */
+  /** Returns the partition's current retention policy. */
   readonly keeping: () => PartitionKeeping | undefined
   readonly retention: PartitionRetention
   readonly times: PackedTimes

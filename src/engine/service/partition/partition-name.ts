@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the log of a partition is called in the catalogue of logs. No topic has such a name, as it begins with a wildcard, so no MQTT message is routed into the log (D-810).
+// Catalogue names of partitions. They start with a wildcard, so no MQTT topic can be routed to a partition (D-810).
 //
 //   name := '#' topic id '/' index '/' topic
 import type { PartitionName } from '#contract/client/engine-client'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Retention of one partition: the log gives up its oldest chunks by age, by bytes, by a trim or for want of room, and its files follow. Neither the limits of the node nor those of
-// `[[topic]]` tables apply (D-812).
+// Retention of one partition: drops the oldest chunks by age, size, trim or low disk space, then reclaims their files. Node and
+// `[[topic]]` limits do not apply (D-812).
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import type { Position } from '#contract/client/engine-client'
@@ -15,7 +15,7 @@ import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { RoomClearing } from '../care/room-keeper.ts'
 import type { RetentionRound } from '../care/upkeep.ts'
 
-/** While records go, a file is closed when it has this part of what the log keeps, so that files hold about that much more than the log. */
+/** While retention is removing records, a file is rolled at this fraction of the log's size, which bounds the disk overhead. */
 const FILE_PART = 1 / 4
 const FILE_BYTES_MIN = 1024 * 1024
 
@@ -23,7 +23,7 @@ export interface PartitionRetentionParts {
   readonly files: SegmentStore
   readonly times: PackedTimes
   readonly metrics: StripeMetrics
-  /** Undefined while it is not known, and then everything is kept. */
+  /** Everything is retained while the policy is undefined. */
   readonly keeping: () => PartitionKeeping | undefined
 }
 
@@ -33,11 +33,11 @@ export class PartitionRetention implements RetentionRound {
   readonly #parts: PartitionRetentionParts
   readonly #limits = { maxAgeMs: 0, maxBytes: 0 }
   readonly #retention: Retention
-  /** When the oldest chunk was written, while the log has this start. */
+  /** Cached append time of the oldest chunk, valid for this start position. */
   #oldest: { readonly start: Position; readonly ms: number } | undefined
-  /** Start and end of the log when a round last saw to its files. */
+  /** The log's extent at the last completed round. */
   #seen: { readonly start: Position; readonly end: Position } | undefined
-  /** Bytes that the files had ever taken when one was last closed here. */
+  /** Total bytes written when a file was last rolled. */
   #writtenAtClose = 0
 
   constructor(stripe: Stripe, parts: PartitionRetentionParts) {
@@ -52,19 +52,19 @@ export class PartitionRetention implements RetentionRound {
     return { maxAgeMs, maxBytes }
   }
 
-  /** Whether its oldest records may go when the disk runs short: not those of a partition that is to keep everything, or the latest message of each key. */
+  /** Whether low disk space may drop records. Never for a compacted partition or one with unlimited retention. */
   get mayLose(): boolean {
     const keeping = this.#parts.keeping()
     return keeping !== undefined && keeping.compaction === undefined && (keeping.maxAgeMs > 0 || keeping.maxBytes > 0)
   }
 
-  /** All that retention may remove of it is in an archive. */
+  /** Every record that retention may remove is archived. */
   get isArchived(): boolean {
     const { archive, start } = this.#stripe.machine
     return archive.series.some(({ progress, from }) => progress.isOpen && from <= start)
   }
 
-  /** What the keeper of room does with it. Nothing is known of its readers, so records that no archive has go only when unread ones are given up. */
+  /** Used by the disk space manager. Consumers are unknown, so unarchived records count as unread. */
   readonly clearing: RoomClearing = {
     oldestMs: async () =>
       (this.mayLose || this.isArchived) && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY,
@@ -94,7 +94,7 @@ export class PartitionRetention implements RetentionRound {
     this.#seen = { start: machine.start, end }
   }
 
-  /** There may be thousands of partitions, most of them at rest: those cost no read. */
+  /** Avoids store reads for idle partitions, of which there may be thousands. */
   async #isDue(nowMs: number): Promise<boolean> {
     const { start, first, end, isPartial } = this.#stripe.machine
     const { maxAgeMs, maxBytes } = this.#limits
@@ -111,7 +111,7 @@ export class PartitionRetention implements RetentionRound {
     return chunk?.appendTimeMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** So all nodes name the same first position, also those that have no records to go by. A replica that misses it removes by its own rounds. */
+  /** Replicates the new start, so that all nodes report the same first offset. Best effort: replicas also run their own retention. */
   #tellStart(): void {
     const stripe = this.#stripe
     const { oldest, tables } = stripe.machine
@@ -121,7 +121,10 @@ export class PartitionRetention implements RetentionRound {
     })
   }
 
-  /** Only closed files are removed. `hasGivenUp`: records have gone since the last round. */
+  /**
+   * Rolls the active file, because only closed files can be deleted. `hasDropped` means that records were removed since the last
+   * round.
+   */
   async #closeFile(hasGivenUp: boolean): Promise<void> {
     if (!hasGivenUp) return
     const { files } = this.#parts

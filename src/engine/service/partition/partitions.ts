@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that are partitions of a topic, and what is asked by those who address a log by itself.
+// Implements `PartitionClient`: creates and removes partitions, and serves queries that address a log directly.
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -18,7 +18,7 @@ import { MatchingEnd } from './matching-end.ts'
 import type { PartitionCare } from './partition-care.ts'
 import { nameOfPartition, partitionNamed } from './partition-name.ts'
 
-/** Filters of one log whose end is remembered; with one more all are forgotten. */
+/** Cached filter ends per log. The cache is cleared when full. */
 const FILTERS_MAX = 16_384
 
 export interface PartitionsParts {
@@ -26,17 +26,17 @@ export interface PartitionsParts {
   readonly node: NodeId
   readonly table: LogTable
   readonly logs: OwnLogs
-  /** Undefined for an engine on its own. */
+  /** Undefined on a standalone node. */
   readonly cluster: EngineCluster | undefined
   readonly growth: LogGrowth
   readonly care: PartitionCare
-  /** In the replicas of this node. */
+  /** Searches local replicas. */
   readonly searches: LogSearches
 }
 
 export class Partitions implements PartitionClient {
   readonly #parts: PartitionsParts
-  /** Creations that are under way, by the name in the catalogue. */
+  /** Creations in flight, by catalogue name. */
   readonly #creations = new Map<string, Promise<LogId>>()
   readonly #matchingEnds = new WeakMap<StripeMachine, Map<string, MatchingEnd>>()
 
@@ -77,7 +77,7 @@ export class Partitions implements PartitionClient {
     return cluster?.has(log) === true ? cluster.placeOf(log) : { leader: node, replicas: [node] }
   }
 
-  /** How many nodes are to vote in the log of a partition. Undefined for other logs, and for one that was made while its node was alone. */
+  /** A partition's replication factor. Undefined for other logs, and for a partition created on a standalone node. */
   replicasOf(log: LogId): number | undefined {
     return this.#parts.table.describe(log)?.partition && this.#parts.logs.replicasOf(log)
   }

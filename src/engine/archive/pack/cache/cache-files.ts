@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The disk cache: a few files that are filled one after the other and removed whole, the least recently used first (D-932). What is in them is known in memory only, so nothing is
-// synced and a start removes them. No failure of the disk leaves this file: the caller is told that the bytes are not here.
+// The disk cache: a few append-only files, evicted whole in LRU order (D-932). The index is in memory only, so nothing is synced and
+// startup deletes the files. Disk errors surface as cache misses.
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { Slots } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
@@ -8,11 +8,11 @@ import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import { Exclusive } from '../../../log/care/exclusive.ts'
 
-/** Who has bytes in a file. */
+/** The owner of a byte range in a cache file. */
 export interface Tenant {
-  /** Its file stays, unless the whole cache is dropped. */
+  /** A pinned entry keeps its file from eviction, unless the whole cache is dropped. */
   isPinned(): boolean
-  /** Its bytes have been written to that place; undefined when their file has been removed. */
+  /** Reports where the bytes were written, or undefined when their file is evicted. */
   moved(place: FilePlace | undefined): void
 }
 
@@ -26,7 +26,7 @@ interface CacheFile {
   readonly tenants: Tenant[]
   readonly reads: Set<Promise<unknown>>
   bytes: number
-  /** What it counts for against the limit. */
+  /** Size charged against the cache limit. */
   weightBytes: number
 }
 
@@ -37,13 +37,13 @@ interface Write {
 
 const DIRECTORY = 'archive-cache'
 const FILE_COUNT = 32
-/** Less counts as so much: the limit on bytes then also bounds the tables in memory. */
+/** Minimum charge per entry, so that the byte limit also bounds the in-memory index. */
 const TENANT_BYTES_MIN = 16 * 1024
-/** With one write they leave a thread of Node's pool of four to the logs. */
+/** Two reads and one write leave one of Node's four pool threads to the logs. */
 const READS_MAX = 2
-/** Bytes that wait for the disk at most. What comes beyond is not kept. */
+/** Writes beyond this backlog are dropped. */
 const BACKLOG_BYTES_MAX = 48 * 1024 * 1024
-/** Nothing is written for so long after the disk has failed or has run short of room. */
+/** How long writes pause after a disk error or low disk space. */
 const PAUSE_MS = 60_000
 
 export class CacheFiles {
@@ -55,7 +55,6 @@ export class CacheFiles {
   readonly #files = new Set<CacheFile>()
   readonly #changes = new Exclusive()
   readonly #reads = new Slots(READS_MAX)
-  /** In the order of their arrival. */
   readonly #waiting: Write[] = []
   #filling: CacheFile | undefined
   #nextNumber = 0
@@ -74,12 +73,12 @@ export class CacheFiles {
     return [...this.#files].reduce((sum, file) => sum + file.bytes, 0)
   }
 
-  /** 0 while nothing is written. */
+  /** Zero while writes are paused. */
   get capacityBytes(): number {
     return this.#clock.monotonic() < this.#pausedUntilMs ? 0 : this.#limitBytes()
   }
 
-  /** The disk takes bytes more slowly than they come. */
+  /** Writes arrive faster than the disk completes them. */
   get isBehind(): boolean {
     return this.#backlogBytes > BACKLOG_BYTES_MAX / 2
   }
@@ -98,7 +97,7 @@ export class CacheFiles {
     return this.#changes.run(() => this.#removeAll())
   }
 
-  /** Tells the tenant where the bytes are, if they are kept. */
+  /** Best effort. Calls `entry.moved` if the bytes were cached. */
   async write(bytes: Buffer, tenant: Tenant): Promise<void> {
     if (this.#backlogBytes > BACKLOG_BYTES_MAX) return
     this.#backlogBytes += bytes.length
@@ -107,7 +106,7 @@ export class CacheFiles {
     this.#backlogBytes -= bytes.length
   }
 
-  /** Undefined when the bytes can't be had. The caller checks those that it gets. */
+  /** Resolves with undefined on a miss or an error. The caller verifies the checksum. */
   async read({ file, offset }: FilePlace, skipped: number, length: number): Promise<Buffer | undefined> {
     const read = this.#reads
       .run(async () => (this.#files.has(file) ? await file.handle.read(offset + skipped, length) : undefined))
@@ -122,7 +121,7 @@ export class CacheFiles {
     if (this.#files.delete(file)) this.#files.add(file)
   }
 
-  /** Writes the first that waits, and those after it that fit into a file: on a busy loop each write takes a whole turn. */
+  /** Batches as many queued writes as fit in a file, because each write costs a whole turn of a busy event loop. */
   async #writeWaiting(): Promise<void> {
     const capacity = this.capacityBytes
     let [count, weight] = [0, 0]
@@ -135,7 +134,7 @@ export class CacheFiles {
     if (count === 0) return
     const writes = this.#waiting.splice(0, count)
     const isWanted = weight <= capacity / 2
-    // Also for bytes that are not wanted: the limit may have been lowered.
+    // Shrink even if these bytes are not cached: the limit may have been lowered.
     if (!(await this.#shrinkTo(isWanted ? capacity - weight : capacity)) || !isWanted) return
     if (this.#filling === undefined || this.#filling.weightBytes >= capacity / FILE_COUNT) this.#filling = await this.#create()
     const file = this.#filling

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gets the bytes of pieces with few requests, and keeps them. An extent is a run of neighbouring pieces that came with one request; it is under way, in memory, on the disk, or both of these.
+// Fetches pieces with coalesced requests and caches the raw bytes. An extent is a run of adjacent pieces from one request. It is
+// either in flight, or cached in memory, on disk or both.
 import { assert } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -10,7 +11,7 @@ import type { CacheFiles, FilePlace, Tenant } from './cache-files.ts'
 import { Lru } from './lru.ts'
 import type { StoreLane } from './store-lane.ts'
 
-/** A pack as the caches know it. */
+/** Identifies a pack to the caches. */
 export interface PackSource {
   readonly name: string
   readonly lane: StoreLane
@@ -20,14 +21,14 @@ export interface PackSource {
 
 interface Extent extends ByteRange {
   readonly keys: readonly number[]
-  /** Its pieces in groups that are read from the disk at once. */
+  /** Groups of pieces that are read from disk together. */
   readonly spans: readonly ByteRange[]
   underWay: Promise<Buffer> | undefined
-  /** Also while it waits for the disk. */
+  /** Stays set until a pending disk write finishes. */
   memory: Buffer | undefined
   isBeingWritten: boolean
   place: FilePlace | undefined
-  /** Bytes that were fetched ahead and that no reader has come for yet. They pin the extent up to `pinnedUntilMs`. */
+  /** Prefetched bytes that no reader has consumed. They pin the extent until `pinnedUntilMs`. */
   unreadBytes: number
   pinnedUntilMs: number
 }
@@ -39,19 +40,22 @@ interface SpanRead {
 
 const KIB = 1024
 const MEMORY_BYTES = 32 * KIB * KIB
-/** A read of the disk costs about as much as copying so many bytes, and the next cells of a column are the next that are needed. */
+/** Disk read-ahead. One read costs about as much as copying this many bytes, and a column's cells are read in order. */
 const SPAN_BYTES = 64 * KIB
 const SPANS_MEMORY_BYTES = 16 * KIB * KIB
-/** What an extent takes beside its bytes. */
+/** Memory overhead per extent. */
 const EXTENT_BYTES = KIB
-/** Of one request, unless a piece is larger: several side by side are faster than a long one. */
+/** Exceeded only by a single large piece. Parallel requests are faster than one long request. */
 const REQUEST_BYTES_MAX = 4 * KIB * KIB
-/** Unwanted bytes between two pieces that are fetched to save a request. Without room to keep them they would be fetched again for each band. */
+/**
+ * Largest gap between pieces that is fetched to save a request. A full cache uses the lower limit, because it would refetch the gap
+ * for every band.
+ */
 const GAP_BYTES_MAX = 128 * KIB
 const GAP_BYTES_MAX_WITHOUT_ROOM = 8 * KIB
-/** The part of the cache that may be fetched ahead of readers. */
+/** Fraction of the cache available for prefetching. */
 const AHEAD_PART = 3 / 4
-/** A reader that has not come for so long is taken to be gone. */
+/** Prefetched data is unpinned after this long without a read. */
 const PIN_MS = 30_000
 
 export class ExtentCache {
@@ -77,7 +81,7 @@ export class ExtentCache {
     return this.#inMemory.weight + this.#spans.weight
   }
 
-  /** How much more may be fetched ahead without pushing out what other readers are about to need. `part`: of the room that there is for all. */
+  /** Bytes that can be prefetched without evicting data that other readers are about to need. `fraction` scales the total budget. */
   roomAhead(part = 1): number {
     for (const extent of this.#pinned) {
       if (extent.pinnedUntilMs > this.#clock.monotonic()) break
@@ -91,7 +95,7 @@ export class ExtentCache {
     return this.#byPiece.has(source.keyBase + index)
   }
 
-  /** Requests the pieces that are neither here nor under way. Resolves when the requests have ended; failures are told to those who `take`. */
+  /** Requests the pieces that are neither cached nor in flight. Resolves when the requests finish; failures surface in `take`. */
   async request(source: PackSource, directory: PackDirectory, pieces: readonly Piece[]): Promise<void> {
     const missing = pieces.filter(({ index }) => !this.has(source, index)).sort((a, b) => a.offset - b.offset)
     let runs = runsOf(missing, GAP_BYTES_MAX, REQUEST_BYTES_MAX)
@@ -99,7 +103,7 @@ export class ExtentCache {
     await Promise.all(runs.map((run) => this.#fetch(source, directory.piecesBetween(run[0] as Piece, run.at(-1) as Piece), bytesOf(run))))
   }
 
-  /** The bytes of a piece, not checked, and perhaps part of a larger buffer. They are undefined when the disk has failed to give them back. */
+  /** Returns a piece's unverified bytes, possibly a view of a larger buffer. `bytes` is undefined if the disk read failed. */
   async take(source: PackSource, piece: Piece): Promise<{ readonly bytes: Buffer | undefined; readonly from: PieceOrigin }> {
     const key = source.keyBase + piece.index
     if (!this.#byPiece.has(key)) void this.#fetch(source, [piece], piece.length)
@@ -115,7 +119,7 @@ export class ExtentCache {
     return { bytes: bytes && partOf(bytes, span, piece), from: 'disk' }
   }
 
-  /** The next `take` of the piece asks the archive. */
+  /** Makes the next `take` fetch the piece from the archive. */
   discard(source: PackSource, piece: Piece): void {
     this.#byPiece.delete(source.keyBase + piece.index)
   }
@@ -128,14 +132,14 @@ export class ExtentCache {
   #readSpan({ place, offset }: Extent, span: ByteRange): Promise<Buffer | undefined> {
     const known = this.#spans.get(span)
     if (known !== undefined) return known.bytes
-    assert(place !== undefined && this.#files !== undefined, 'an extent that is neither under way nor in memory is on the disk')
+    assert(place !== undefined && this.#files !== undefined, 'an extent that is neither in flight nor in memory is on the disk')
     const bytes = this.#files.read(place, span.offset - offset, span.length)
     // A longer span is one piece, and pieces are kept once they are decoded.
     if (span.length <= SPAN_BYTES) this.#spans.set(span, { length: span.length, bytes })
     return bytes
   }
 
-  /** `run`: pieces without gaps between them. */
+  /** The pieces of `run` must be contiguous. */
   async #fetch(source: PackSource, run: readonly Piece[], wantedBytes: number): Promise<void> {
     const range = rangeOf(run)
     const underWay = source.lane.request(source.name, range)
@@ -178,7 +182,7 @@ export class ExtentCache {
     }
   }
 
-  /** Lets go of memory that nothing counts any more, and forgets an extent that is nowhere. */
+  /** Releases the memory of an evicted extent, and removes it from the index unless it is on disk. */
   #settle(extent: Extent): void {
     if (extent.isBeingWritten || this.#inMemory.has(extent)) return
     extent.memory = undefined
@@ -218,6 +222,6 @@ function rangeOf(run: readonly Piece[]): ByteRange {
   return { offset, length: last.offset + last.length - offset }
 }
 
-/** `bytes` are those of `range`. */
+/** Slices a piece out of `bytes`, which cover `range`. */
 const partOf = (bytes: Buffer, range: ByteRange, { offset, length }: Piece): Buffer =>
   bytes.subarray(offset - range.offset, offset - range.offset + length)

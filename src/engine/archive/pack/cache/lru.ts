@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A map with a limit on the weight of its values: the least recently used go first.
+// An LRU map bounded by the total weight of its values.
 
 export class Lru<Key, Value> {
   /** The least recently used first. */
@@ -33,7 +33,7 @@ export class Lru<Key, Value> {
     return value
   }
 
-  /** A value that would push out more than half of the others is not kept. */
+  /** A value heavier than half the limit is evicted at once. */
   set(key: Key, value: Value): void {
     this.delete(key)
     if (this.#weightOf(value) > this.#weightMax / 2) {

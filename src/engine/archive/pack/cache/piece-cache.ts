@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pieces that have been checked and decoded, for all readers together. Readers that want a piece at the same time share the work for it.
+// A shared cache of verified, decoded pieces. Concurrent requests for a piece share one load.
 import type { LoopShare } from '#base/pace/loop-share'
 import { damagedPack, type Piece } from '../format/pack-directory.ts'
 import type { Decoded } from '../format/piece-codec.ts'
@@ -28,12 +28,12 @@ export class PieceCache {
     return this.#decoded.weight
   }
 
-  /** Whether the piece is here or under way. */
+  /** Whether the piece is cached or loading. */
   has(source: PackSource, index: number): boolean {
     return this.#decoded.has(source.keyBase + index) || this.#underWay.has(source.keyBase + index)
   }
 
-  /** A piece is always asked for with the same `decode`. Rejects as `PackStore.read` does. */
+  /** Callers must always pass the same `decode` for a piece. Rejects like `PackStore.read`. */
   get<T extends Decoded>(source: PackSource, piece: Piece, decode: Decode<T>): T | Promise<T> {
     const key = source.keyBase + piece.index
     const known = this.#decoded.get(key) ?? this.#underWay.get(key)
@@ -59,7 +59,7 @@ export class PieceCache {
         this.#decoded.set(source.keyBase + piece.index, decoded)
         return decoded
       }
-      // So the next round, and the next reader, get what the archive has now.
+      // Makes the retry, and later readers, fetch from the archive again.
       this.#extents.discard(source, piece)
       if (from !== 'disk') throw damagedPack(source.name, `the CRC of ${piece.length} bytes at ${piece.offset} does not match`)
       this.#metrics.cacheFaults.add(1)
@@ -70,7 +70,7 @@ export class PieceCache {
 function* checkAndDecode<T>(bytes: Buffer, { crc }: Piece, decode: Decode<T>): Steps<T | undefined> {
   if ((yield* checksumOf(bytes)) !== crc) return undefined
   if (bytes.length === bytes.buffer.byteLength) return yield* decode(bytes)
-  // What is decoded may keep its bytes, and must not keep a whole extent alive by them.
+  // Copy, because a decoded piece may retain its bytes and would keep the whole extent alive.
   const own = Buffer.allocUnsafeSlow(bytes.length)
   yield* copyInSteps(bytes, own, 0)
   return yield* decode(own)

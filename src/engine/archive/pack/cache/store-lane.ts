@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The limits on the work for one store. Each store has its own, so that one that hangs holds up no other.
+// Concurrency limits for one archive store. Limits are per store, so a hung store blocks no other.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { Slots } from '#base/pace/slots'
@@ -7,10 +7,10 @@ import type { ByteRange, PackStore } from '#contract/client/pack-store'
 import type { PackMetrics } from '../pack-metrics.ts'
 
 const MIB = 1024 * 1024
-/** Each session waits with one read at most. */
+/** A session has at most one queued read. */
 const READS_WAITING_MAX = 100_000
 const EXPECTED_WAITING_MAX = 1024
-/** Large windows that are fetched on a guess at a time. Requests that a reader waits for queue behind them, and a reader may want no more than its first page. */
+/** Limits concurrent large prefetches. Demand reads queue behind them, and a reader may want only its first page. */
 const LARGE_GUESSES_MAX = 2
 const LARGE_BYTES = 2 * MIB
 
@@ -18,11 +18,11 @@ export class StoreLane {
   readonly #store: PackStore
   readonly #metrics: PackMetrics
   readonly #requests = new Slots(24, { bytesMax: 24 * MIB })
-  /** Apart from the others: local records wait for a confirmation before they make room. */
+  /** A separate queue, because freeing local disk space depends on confirmations. */
   readonly #confirmations = new Slots(4)
-  /** Reads, by the bytes of the cells that they hold. */
+  /** Reads, weighted by the size of their cells. */
   readonly #reads = new Slots(64, { bytesMax: 32 * MIB })
-  /** Packs that are fetched before a reader comes to them. */
+  /** Prefetches of packs that a reader will reach soon. */
   readonly #expected = new Slots(16)
   #largeGuessCount = 0
   #closedBy: Error | undefined
@@ -32,7 +32,7 @@ export class StoreLane {
     this.#metrics = metrics
   }
 
-  /** Readers wait for their turn, and nothing should be fetched on a guess. */
+  /** Requests are queueing, so nothing should be prefetched. */
   get isBusy(): boolean {
     return this.#reads.waitingCount > 0 || this.#expected.waitingCount >= EXPECTED_WAITING_MAX
   }
@@ -55,7 +55,7 @@ export class StoreLane {
     return this.#expected.run(fetch)
   }
 
-  /** Fetches so many bytes on a guess. False, without fetching, when there is more urgent work. */
+  /** Runs a speculative fetch of `bytes`. Returns false without fetching if there is more urgent work. */
   async guess(bytes: number, fetch: () => Promise<void>): Promise<boolean> {
     const large = bytes >= LARGE_BYTES ? 1 : 0
     if (this.isBusy || this.#largeGuessCount + large > LARGE_GUESSES_MAX) return false
@@ -66,7 +66,7 @@ export class StoreLane {
     return true
   }
 
-  /** What waits, and every later request, rejects with the error. */
+  /** Rejects queued and future requests with `error`. */
   close(error: Error): void {
     this.#closedBy = error
     this.#refuseWaiting(error)
@@ -85,7 +85,7 @@ export class StoreLane {
       return bytes as Buffer
     } catch (error) {
       this.#metrics.failures.add(1)
-      // Otherwise a thousand readers would wait for the time limit of the store one after the other.
+      // Fail fast, or each queued reader would wait out the store's timeout in turn.
       if (isPlatformError(error, ERROR_CODES.unreachable)) this.#refuseWaiting(error)
       throw error
     }

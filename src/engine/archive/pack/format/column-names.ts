@@ -5,21 +5,21 @@ import { ByteWriter } from '#base/binary/byte-writer'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
 import { type Decoded, PIECE_BYTES, pieceReader } from './piece-codec.ts'
 
-/** What a name takes in the tables and as a string, beside its characters. */
+/** Memory overhead per name. */
 const NAME_BYTES = 32
-/** The length before a name in a batch. */
+/** Size of a name's length prefix in a batch. */
 const LENGTH_BYTES = 2
 
 export class ColumnNames implements Decoded {
-  /** All names as a batch has them: each after its length. */
+  /** All names in batch encoding, each prefixed with its length. */
   readonly bytes: Buffer
   readonly view: DataView
-  /** Where each begins in `bytes`, and after them where the last one ends. */
+  /** Offset of each name in `bytes`, followed by the end offset. */
   readonly starts: Uint32Array
-  /** For each name, room for its index in the batch that is being put together. Holds nothing of value from one step to the next. */
+  /** Scratch space for each name's index in the batch being assembled. Not preserved between steps. */
   readonly batchIndexes: Uint16Array
   readonly weightBytes: number
-  /** Made when they are first needed: a page has few of the topics of a pack. */
+  /** Decoded lazily, because a page uses few of a pack's topics. */
   readonly #topics: (string | undefined)[]
 
   constructor(bytes: Buffer, starts: Uint32Array) {
@@ -37,7 +37,7 @@ export class ColumnNames implements Decoded {
     return this.#topics[index]
   }
 
-  /** What the name takes in a batch. */
+  /** Encoded size of the name in a batch. */
   bytesOf(index: number): number {
     return (this.starts[index + 1] as number) - (this.starts[index] as number)
   }

@@ -29,14 +29,14 @@ import type { ByteRange } from '#contract/client/pack-store'
 import { TopicBloom } from './topic-bloom.ts'
 
 export interface Band {
-  /** Of its first record. It ends where the next band begins. */
+  /** Position of the first record. A band ends where the next one starts. */
   readonly position: Position
   /** Append time of its first record. */
   readonly timeMs: number
   readonly newestMs: number
 }
 
-/** The first and the last topic of a column, as `boundOf` cuts them. */
+/** A column's first and last topic, truncated by `boundOf`. */
 export interface ColumnBounds {
   readonly first: string
   readonly last: string
@@ -52,7 +52,7 @@ export interface DirectoryContent {
   readonly bands: readonly Band[]
   readonly columns: readonly ColumnBounds[]
   readonly bloom: TopicBloom
-  /** Where each piece begins, and after them where the last one ends. */
+  /** Offset of each piece, followed by the end offset. */
   readonly offsets: Float64Array
   readonly crcs: Uint32Array
 }
@@ -69,7 +69,7 @@ export const boundOf = (topic: string): string => topic.slice(0, BOUND_LENGTH_MA
 export const damagedPack = (name: string, what: string): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `the pack ${name} is damaged: ${what}`, { detail: { object: name } })
 
-/** The numbers of the pieces of a pack with so many columns and bands. */
+/** Maps columns and bands to piece indexes. */
 export class PieceNumbers {
   readonly #columnCount: number
   readonly #bandCount: number
@@ -118,12 +118,12 @@ export class PackDirectory {
     this.#crcs = content.crcs
   }
 
-  /** What the positions of records count from. */
+  /** The origin of the records' position deltas. */
   get base(): Position {
     return this.band(0).position
   }
 
-  /** About what it takes of memory beside the bytes that it was decoded from. */
+  /** Approximate memory use, excluding the encoded bytes. */
   get tablesBytes(): number {
     return this.#offsets.byteLength + this.#crcs.byteLength + OBJECT_BYTES * (this.bands.length + this.columns.length + 8)
   }
@@ -197,7 +197,7 @@ export class PackDirectory {
   }
 }
 
-/** What the last bytes of a pack say of its directory. Nothing vouches for it before the CRC has been compared. */
+/** Parses the trailer. The result is untrusted until the directory's CRC has been verified. */
 export function readTrailer(name: string, end: Buffer): { readonly directoryBytes: number; readonly directoryCrc: number } {
   const at = end.length - TRAILER_BYTES
   if (at < 0 || end.readUInt32BE(at + 8) !== MAGIC) throw damagedPack(name, 'it does not end as a pack does')

@@ -8,12 +8,12 @@ import { STEP_ITEMS, type Steps } from '../steps.ts'
 import { MarksWriter } from './piece-codec.ts'
 import { TopicBloom } from './topic-bloom.ts'
 
-/** Readers do not depend on any of these. */
+/** Tuning parameters of the writer. Readers do not depend on them. */
 export interface PackShape {
   /** A reader of all topics has one band in memory. */
   readonly bandBytes: number
   readonly bandRecords: number
-  /** A reader of one topic gets this part of a pack. Topics are not divided, so there may be up to twice as many columns. */
+  /** Target count; a reader of one topic fetches one column. Topics are never split, so there may be up to twice as many. */
   readonly columnCount: number
   /** Fewer bytes are not worth a request. */
   readonly columnBytesMin: number
@@ -22,20 +22,20 @@ export interface PackShape {
 export const USUAL_SHAPE: PackShape = { bandBytes: 2 * 1024 * 1024, bandRecords: 32_768, columnCount: 128, columnBytesMin: 64 * 1024 }
 
 export interface TopicPlace {
-  /** Of its name and its records. */
+  /** Size of the topic's name and records. */
   bytes: number
   column: number
-  /** Among the names of the column. */
+  /** Index among the column's names. */
   index: number
 }
 
-/** The records of a pack by their number, counted through all batches. */
+/** Result of the first pass over a pack's records. Per-record arrays are indexed across all batches. */
 export interface Survey {
   readonly bands: readonly BandPlan[]
   readonly topics: ReadonlyMap<string, TopicPlace>
   readonly sorted: SortedKeys
   readonly topicOf: readonly TopicPlace[]
-  /** What each record takes in its cell. */
+  /** Encoded size of each record in its cell. */
   readonly bytesOf: Uint32Array
   readonly deltaOf: Uint32Array
   readonly bytes: number
@@ -44,7 +44,7 @@ export interface Survey {
   readonly newestPackedMs: number | undefined
 }
 
-/** Append times that one mark stands for. */
+/** Time resolution of the marks. */
 const MARK_MS = 100
 /** The width of `topic` in a record. */
 const COLUMN_TOPICS_MAX = 0xffff
@@ -56,7 +56,7 @@ export class BandPlan {
   bytes = 0
   recordCount = 0
   readonly #times = new MarksWriter()
-  /** Where and when the mark began that is not written yet. */
+  /** Start of the mark that is still open. */
   #markPosition: number
   #markMs: number
 
@@ -65,7 +65,7 @@ export class BandPlan {
     this.timeMs = this.newestMs = this.#markMs = timeMs
   }
 
-  /** Returns what the record takes in its cell. */
+  /** Returns the record's encoded size in its cell. */
   add(record: RecordCursor, timeMs: number): number {
     if (timeMs >= this.#markMs + MARK_MS) {
       this.#times.add(this.#markPosition, this.newestMs)
@@ -140,7 +140,7 @@ function* recordCountMax(batches: readonly RecordBatch[]): Steps<number> {
   return count
 }
 
-/** Gives each topic its place, and returns the topics of each column. A topic with many bytes gets a column of its own, so that its neighbours stay cheap to read. */
+/** Assigns topics to columns. A large topic gets its own column, so that its neighbours stay cheap to read. */
 export function* cutColumns({ topics, sorted, bytes }: Survey, shape: PackShape): Steps<{ columns: string[][]; bloom: TopicBloom }> {
   const bytesMax = Math.max(shape.columnBytesMin, bytes / shape.columnCount)
   const bloom = TopicBloom.sizedFor(topics.size)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The pieces of a pack as bytes and in memory. `pack-directory.ts` has the grammar. What is decoded here has passed its CRC.
+// Encodes and decodes pieces; `pack-directory.ts` has the grammar. Callers verify the CRC before decoding.
 import { assert } from '#base/assert'
 import { viewOf } from '#base/binary/byte-copier'
 import { ByteReader } from '#base/binary/byte-reader'
@@ -10,11 +10,11 @@ import { ERROR_CODES } from '#base/error-code'
 import { RECORD_HEADER_BYTES } from '#contract/record/record-batch'
 import { STEP_ITEMS, type Steps } from '../steps.ts'
 
-/** Where the fields are in a record. */
+/** Field offsets in a record. */
 export const RECORD_AT = { topic: 4, attributes: 6, positionDelta: 8 } as const
 
 export interface Decoded {
-  /** About what it takes of memory. */
+  /** Approximate memory use. */
   readonly weightBytes: number
 }
 
@@ -33,7 +33,7 @@ export interface Marks extends Decoded {
   readonly values: readonly number[]
 }
 
-/** What a decoded piece takes beside its content. */
+/** Memory overhead per decoded piece. */
 export const PIECE_BYTES = 1024
 /** Small items that one step decodes. */
 const STEP_NUMBERS = 16 * STEP_ITEMS
@@ -41,7 +41,7 @@ const STEP_NUMBERS = 16 * STEP_ITEMS
 export const pieceReader = (piece: Buffer): ByteReader =>
   new ByteReader(piece, (reason) => new PlatformError(ERROR_CODES.dataDamaged, `a piece of an archive pack ${reason}`))
 
-/** Keeps `bytes`. */
+/** The result retains `bytes`. */
 export function* decodeCell(bytes: Buffer): Steps<Cell> {
   let from = pieceReader(bytes)
   const view = viewOf(bytes)

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A Bloom filter of the topics of a pack: most topics that the pack lacks are known to be absent without a look at any column.
+// A Bloom filter of a pack's topics, which rules out most absent topics without reading a column.
 
 const BITS_PER_TOPIC = 16
 const BYTES_MIN = 32
-/** Every reader gets the filter with the directory, so it stays smaller than the column that it may save. With 100,000 topics it errs once in twelve times. */
+/**
+ * Every reader fetches the filter with the directory, so it must be smaller than the column it may save. The false positive rate at
+ * 100,000 topics is 1 in 12.
+ */
 const BYTES_MAX = 64 * 1024
 const PROBES_MAX = 8
 
