@@ -82,7 +82,7 @@ export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator
 
 async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, void> {
   if (!(await source.take(MAGIC.length)).equals(MAGIC))
-    throw new PlatformError(ERROR_CODES.dataDamaged, 'this is no backup, or one of a newer version of RobustMQ')
+    throw new PlatformError(ERROR_CODES.dataDamaged, 'this is not a backup, or it was made by a newer version of RobustMQ')
   for (let chain = 0; ; ) {
     const at = source.position
     const header = await source.take(HEADER_BYTES)

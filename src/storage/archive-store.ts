@@ -99,7 +99,7 @@ export class ArchiveStore implements PackStore {
 
   /** Prevents path traversal, because names also come from stored data. */
   #demandName(name: string): void {
-    if (!isObjectName(name)) throw this.#failure(ERROR_CODES.invalid, `${JSON.stringify(name)} is no name of an object`)
+    if (!isObjectName(name)) throw this.#failure(ERROR_CODES.invalid, `${JSON.stringify(name)} is not a valid object name`)
   }
 
   /** Enforces the deadline even if the backend ignores the signal. */

@@ -5,8 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, fileRoute } from '#contract/http/route'
 import type { Backups } from '../backups.ts'
 
-const AS_IT_IS =
-  'Back up the local data without confirming that it is current. Use this after the cluster has lost its quorum.'
+const AS_IT_IS = 'Back up the local data without confirming that it is current. Use this after the cluster has lost its quorum.'
 
 export function backupRoutes(backups: Backups): readonly ApiRoute[] {
   return [

@@ -84,7 +84,9 @@ const damageRoute = (storage: Storage, soundOn: (log: number, from: number, to: 
       query: z.object({ from: COUNT_GIVEN, to: COUNT_GIVEN }),
       reply: z.object({
         lost: z.number().int().describe('Messages that this node has lost, as far as it is known.'),
-        soundOn: z.array(z.number().int()).describe('Other nodes with an intact copy. If there are any, replacing this node loses nothing.'),
+        soundOn: z
+          .array(z.number().int())
+          .describe('Other nodes with an intact copy. If there are any, replacing this node loses nothing.'),
       }),
       failures: [ERROR_CODES.notFound],
     },

@@ -81,7 +81,7 @@ export class ArchiveAccess {
       if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `this node has no [[archive]] table named '${name}'`)
       const result = await call(archive)
       const isSound = work !== 'reading' || this.#clock.realtime() - (this.#failures.get(key)?.lastMs ?? 0) > READS_SOUND_MS
-      if (isSound && this.#failures.delete(key)) this.#logger.log('info', 'an archive works again', { archive: name, work })
+      if (isSound && this.#failures.delete(key)) this.#logger.log('info', 'archive recovered', { archive: name, work })
       return result
     } catch (error) {
       if (!isPlatformError(error) || isOfObject(error)) throw error
@@ -90,7 +90,7 @@ export class ArchiveAccess {
       const known = this.#failures.get(key)
       this.failureCount++
       this.#failures.set(key, { archive: name, work, reason: error.message, sinceMs: known?.sinceMs ?? lastMs, lastMs })
-      if (known === undefined) this.#logger.log('warn', 'an archive fails', { archive: name, work, reason: error.message })
+      if (known === undefined) this.#logger.log('warn', 'archive operation failed', { archive: name, work, reason: error.message })
       throw new PlatformError(ERROR_CODES.notReady, error.message, { cause: error })
     }
   }

@@ -77,10 +77,8 @@ export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: ()
   each('robustmq_archive_packs', 'Packs stored in an archive.', ({ packs }) => packs)
   each('robustmq_archive_bytes', 'Bytes of packs stored in an archive.', ({ bytes }) => bytes)
   each('robustmq_archive_failing', 'Whether calls to an archive fail on this node.', ({ failures }) => Number(failures.length > 0))
-  each(
-    'robustmq_archive_waiting_seconds',
-    'Age of the oldest unarchived message in a log led by this node.',
-    ({ waitingSinceMs }) => (waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000),
+  each('robustmq_archive_waiting_seconds', 'Age of the oldest unarchived message in a log led by this node.', ({ waitingSinceMs }) =>
+    waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000,
   )
   metrics.gauge('robustmq_archive_damaged_packs', 'Packs that this node has found missing or damaged.', () =>
     report().reduce((sum, { damaged }) => sum + damaged.length, 0),

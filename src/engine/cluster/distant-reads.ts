@@ -120,7 +120,7 @@ export class DistantReads implements LogReads, LogSearches {
         if (this.#clock.monotonic() >= giveUpAtMs) break
       }
       if (this.#clock.monotonic() >= giveUpAtMs)
-        throw new PlatformError(ERROR_CODES.notReady, `no node gives the records of log ${log} that this one does not keep: ${reason}`)
+        throw new PlatformError(ERROR_CODES.notReady, `no other node could serve the records of log ${log}: ${reason}`)
       await sleep(this.#clock, RETRY_MS)
     }
   }

@@ -93,5 +93,4 @@ function parse(bytes: Buffer): unknown {
 
 const isPage = objectOf({ from: isCount, next: isCount })
 
-const damaged = (): PlatformError =>
-  new PlatformError(ERROR_CODES.dataDamaged, 'malformed remote read frame')
+const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed remote read frame')

@@ -25,8 +25,7 @@ export interface EngineGauges {
 
 export function createStripeMetrics(metrics: Metrics, storage: StorageType): StripeMetrics {
   const labels = { storage }
-  const plan = (name: string) =>
-    metrics.counter('robustmq_engine_read_plans_total', 'Log reads, by read plan.', { ...labels, plan: name })
+  const plan = (name: string) => metrics.counter('robustmq_engine_read_plans_total', 'Log reads, by read plan.', { ...labels, plan: name })
   return {
     appendedRecords: metrics.counter('robustmq_engine_appended_records_total', 'Records committed and applied.', labels),
     appendedBytes: metrics.counter('robustmq_engine_appended_bytes_total', 'Bytes of batches committed and applied.', labels),
@@ -77,9 +76,7 @@ export interface DamageGauges {
 export function registerDamageGauges(metrics: Metrics, gauges: DamageGauges): void {
   metrics.gauge('robustmq_engine_damaged_ranges', 'Ranges of stored records found damaged, which are not served.', () => gauges.ranges())
   metrics.gauge('robustmq_engine_damaged_places', 'Corrupt regions found in log files and stored values.', () => gauges.places())
-  metrics.gauge('robustmq_engine_blocked_readers', 'Sessions and shared subscriptions blocked by a corrupt record.', () =>
-    gauges.blocked(),
-  )
+  metrics.gauge('robustmq_engine_blocked_readers', 'Sessions and shared subscriptions blocked by a corrupt record.', () => gauges.blocked())
 }
 
 /** Index size and entry cache statistics. */
@@ -94,12 +91,8 @@ export function registerIndexGauges(metrics: Metrics, gauges: IndexGauges): void
     const help = 'Size of the record index, as of the last scrub.'
     metrics.gauge('robustmq_engine_index_bytes', help, () => gauges.indexBytes(storage), { storage })
   }
-  metrics.gauge('robustmq_engine_entry_hits_total', 'Segment log entries served from the cache.', () =>
-    gauges.batchHits(),
-  )
-  metrics.gauge('robustmq_engine_entry_misses_total', 'Segment log entries read from disk.', () =>
-    gauges.batchMisses(),
-  )
+  metrics.gauge('robustmq_engine_entry_hits_total', 'Segment log entries served from the cache.', () => gauges.batchHits())
+  metrics.gauge('robustmq_engine_entry_misses_total', 'Segment log entries read from disk.', () => gauges.batchMisses())
 }
 
 export function gaugesOf(table: LogTable, feed: TailFeed, tailBytes: (storage: StorageType) => number): EngineGauges {

@@ -36,7 +36,7 @@ export class Root {
       // A concurrent call may have just created the marker.
       if ((await this.#directory.facts(MARK, signal)) !== undefined) return true
       const anew = `If it was emptied on purpose: touch ${this.#path}/${MARK}`
-      throw unreachable(`${this.#path} is not the archive that it was: is its file system mounted? ${anew}`)
+      throw unreachable(`${this.#path} has lost its archive marker: is its file system mounted? ${anew}`)
     }
     if ((await this.#directory.facts('', signal)) !== undefined) return false
     throw misconfigured(`there is no directory ${this.#path}: mount its file system, or create it: mkdir -p ${this.#path}`)

@@ -25,7 +25,7 @@ export async function demandLasting(redis: RedisConnection): Promise<void> {
   const info = await readInfo(redis)
   const [policy, hasLog] = [info.get('maxmemory_policy'), info.get('aof_enabled')]
   if (policy === undefined || hasLog === undefined)
-    throw misconfigured('the server does not tell whether it keeps its keys: allow this user the command INFO (CONFIG is not needed)')
+    throw misconfigured('the server does not report whether it keeps its keys: allow this user the command INFO (CONFIG is not needed)')
   const changes = [...(policy === 'noeviction' ? [] : ['maxmemory-policy noeviction']), ...(hasLog === '1' ? [] : ['appendonly yes'])]
   if (changes.length === 0) return
   const where = 'in redis.conf, or where CONFIG is disabled in the settings that the provider offers'
@@ -40,6 +40,6 @@ export async function awaitDisk(redis: RedisConnection): Promise<string | undefi
   const synced = String(policy) === 'no' ? undefined : await ifAllowed(redis, ['WAITAOF', '1', '0', `${SYNC_MS_MAX}`])
   if (Array.isArray(synced) && synced[0] === 1) return undefined
   if (synced !== undefined && policy !== undefined) throw unreachable(`the server has not synced within ${SYNC_MS_MAX} ms`)
-  const known = policy === undefined ? 'does not tell its appendfsync' : `has appendfsync ${policy}`
-  return `the server ${known}, so a power loss there can take packs that the nodes no longer have: set "appendfsync always", or "everysec" with Redis 7.2 or later`
+  const known = policy === undefined ? 'does not report its appendfsync' : `has appendfsync ${policy}`
+  return `the server ${known}, so a power loss there can lose packs that the nodes no longer have: set "appendfsync always", or "everysec" with Redis 7.2 or later`
 }

@@ -27,9 +27,9 @@ const REMOVE = "redis.call('UNLINK', unpack(KEYS, 3)) redis.call('ZREM', KEYS[1]
 
 const ADVICE: readonly (readonly [answer: RegExp, failure: typeof unreachable, advice: string])[] = [
   [/^(WRONGPASS|NOAUTH|ERR (AUTH|invalid password))/, misconfigured, 'the server does not accept user and password'],
-  [/^NOPERM|can't (run|access)/, misconfigured, 'the user lacks a right'],
+  [/^NOPERM|can't (run|access)/, misconfigured, 'the user lacks a permission'],
   [/^(MOVED|CROSSSLOT)/, misconfigured, 'Redis Cluster cannot hold an archive'],
-  [/^WRONGTYPE/, misconfigured, 'others use keys of this prefix'],
+  [/^WRONGTYPE/, misconfigured, 'another application uses keys with this prefix'],
   [/^(ERR DB index|DENIED)/, misconfigured, 'the server refuses the connection'],
   [/^OOM/, unreachable, 'the memory of the server is full'],
   [/^READONLY/, unreachable, 'the server is read-only, as a replica is'],

@@ -21,10 +21,10 @@ export const codeOf = ({ body }: WebAnswer): string => elementOf(body.toString()
 
 const OF_OPERATOR: ReadonlyMap<string, string> = new Map([
   ['InvalidAccessKeyId', 'the server does not know access_key'],
-  ['SignatureDoesNotMatch', 'secret_key is not that of access_key, or a proxy changes the request'],
+  ['SignatureDoesNotMatch', 'secret_key does not match access_key, or a proxy changes the request'],
   ['ExpiredToken', 'session_token has expired'],
-  ['InvalidToken', 'session_token is not that of access_key'],
-  ['AccessDenied', 'the key needs the rights PutObject, and for an archive also GetObject, DeleteObject and ListBucket'],
+  ['InvalidToken', 'session_token does not match access_key'],
+  ['AccessDenied', 'the key needs the permission PutObject, and for an archive also GetObject, DeleteObject and ListBucket'],
   ['InvalidObjectState', 'the object was moved to a storage class that cannot be read at once, such as Glacier'],
 ])
 
@@ -57,6 +57,6 @@ export function refusalOf(answer: WebAnswer, asked: Asked): PlatformError {
   }
   if (status === 408 || status === 409 || PASSING.test(code)) return unreachable(`the server did not take the request this time ${said}`)
   if (code === 'NoSuchBucket') return misconfigured(`there is no bucket ${asked.bucket}: create it ${said}`)
-  if (code === '') return misconfigured(`the answer is not one of S3: look at url and addressing ${said}`)
+  if (code === '') return misconfigured(`this is not an S3 response: check url and addressing ${said}`)
   return misconfigured(`${OF_OPERATOR.get(code) ?? 'the server refuses'} ${said}`)
 }

@@ -36,7 +36,7 @@ export class SqlBackend implements Backend {
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     return this.#use(signal, async (connection) => {
       const risk = await this.#dialect.inspect(connection)
-      this.#ground.warn(risk && `the server has ${risk}, so a power loss there can take packs that the nodes no longer have`)
+      this.#ground.warn(risk && `the server has ${risk}, so a power loss there can lose packs that the nodes no longer have`)
       try {
         await this.#insert(connection, name, parts)
       } catch (error) {

@@ -27,11 +27,11 @@ test('an archive in S3', async (context) => {
     const message = await failure(
       openStore(context, { ...table, secret_key: 'hunter2' }).put('x', large),
       'configInvalid',
-      /secret_key is not/,
+      /secret_key does not match/,
     )
     assert.doesNotMatch(message, /hunter2/)
     await failure(openStore(context, { ...table, access_key: 'nobody' }).put('x', large), 'configInvalid', /does not know access_key/)
-    await failure(openStore(context, { ...table, access_key: 'writer' }).list(''), 'configInvalid', /needs the rights/)
+    await failure(openStore(context, { ...table, access_key: 'writer' }).list(''), 'configInvalid', /needs the permission/)
     await failure(openStore(context, { ...table, bucket: 'none' }).read('x', [{ offset: 0, length: 1 }]), 'configInvalid', /no bucket none/)
   })
 })

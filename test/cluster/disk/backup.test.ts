@@ -105,7 +105,7 @@ test('a backup of a node under load has all that was acknowledged; one that is n
   writeFileSync(`${directory}/restore.unfinished`, '')
   const broken = await ServerProcess.spawn({ ...options, directory })
   assert.equal(await broken.exited, 1)
-  assert.match(broken.stderr, /give the command robustmq restore again/)
+  assert.match(broken.stderr, /run robustmq restore again/)
   await done(run('restore', backup, '--set', `data_path=${directory}`))
   assert.match((await run('restore', backup, '--set', `data_path=${directory}`)).stderr, /holds data already/)
   const restored = await ServerProcess.start({ ...options, directory })

@@ -125,5 +125,5 @@ it('what goes on is measured: groups of the node, rates of clients and topics, a
   await client.endAsync()
   assert.match(await done('topics', 'show', 'noise/b'), /^noise\/b +segment .* no$/m)
   const unstored = await ctl('topics', 'show', 'noise/a')
-  assert.match(unstored.stderr, /no messages of 'noise\/a' are stored; those of QoS 0/)
+  assert.match(unstored.stderr, /no messages of 'noise\/a' are stored; QoS 0 messages/)
 })

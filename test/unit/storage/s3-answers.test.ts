@@ -91,8 +91,8 @@ test('each refusal names its cause, and none passes for a missing object', async
     [error(307, 'TemporaryRedirect', '<Endpoint>other.example</Endpoint>'), 'unreachable', /redirects to other.example/],
     [error(403, 'RequestTimeTooSkewed', '<ServerTime>2001-01-01T00:00:00Z</ServerTime>'), 'configInvalid', /clocks.*2001-01-01/],
     [error(400, 'ExpiredToken', '<Message>of hunter2</Message>'), 'configInvalid', /session_token has expired.*of …/],
-    [answer(404, '<html>nginx</html>'), 'configInvalid', /not one of S3/],
-    [answer(200, '<html>log in</html>'), 'configInvalid', /not one of S3/],
+    [answer(404, '<html>nginx</html>'), 'configInvalid', /not an S3 response/],
+    [answer(200, '<html>log in</html>'), 'configInvalid', /not an S3 response/],
   ] as const
   const calls = cases.flatMap(([refusal, code, message]) => {
     const { store } = scripted(context, [refusal])

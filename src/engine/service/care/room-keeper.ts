@@ -142,9 +142,7 @@ export class RoomKeeper {
   }
 
   warnings(): readonly string[] {
-    return this.#isLosing
-      ? ['the disk runs short of room: the oldest messages are removed, read or not; enlarge the disk, or keep less']
-      : []
+    return this.#isLosing ? ['disk space is low: the oldest messages are removed, read or not; enlarge the disk or reduce retention'] : []
   }
 
   /** Accounts for bytes about to be stored, and may trigger an early check. */
@@ -192,7 +190,7 @@ export class RoomKeeper {
     if (freeBytes < appendsWaitBelow && !this.#isShut) {
       this.#isShut = true
       this.#services.shut()
-      this.#services.logger.log('warn', 'the disk has no room for messages: they wait until there is some', { free: freeBytes })
+      this.#services.logger.log('warn', 'the disk is full: appends are paused until space is freed', { free: freeBytes })
     } else if (freeBytes >= appendsWaitBelow && this.#isShut) {
       this.#isShut = false
       this.#services.open()
@@ -285,8 +283,7 @@ export class RoomKeeper {
 
   #tellLost(records: number): void {
     if (records === 0) return
-    if (!this.#isLosing)
-      this.#services.logger.log('warn', 'the disk runs short of room: messages were removed that were not read by all', { records })
+    if (!this.#isLosing) this.#services.logger.log('warn', 'disk space is low: unread messages were removed', { records })
     this.#lostAtMs = this.#services.clock.monotonic()
   }
 
